@@ -5,13 +5,13 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
-from typing import NamedTuple
+from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 import msgspec
 
 from mcs.adapters.http.webhook_certificates import CertificateAuthority
-from mcs.adapters.http.webhook_server import ReviewHandler, WebhookServer
+from mcs.adapters.http.webhook_server import ReviewHandler, WebhookServer, remove_token
 from mcs.adapters.process.clock import SystemClock
 from mcs.agent.peers.evictions import EvictionAdmissionHandler
 from mcs.agent.webhook.certificates import CertificateSecret
@@ -43,6 +43,9 @@ from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
 from mcs.ports import Cluster
 from mcs.settings import TARGET, AgentSettings
+
+# The key of the handler for pods on the exposed path, which users can call too.
+_EXPOSED_PODS: Final = f"{PODS_PATH}-exposed"
 
 
 class WebhookSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -129,8 +132,17 @@ async def start_webhook(
         QUERIES_PATH: queries.review,
     }
     certificates, registration = build_webhook_registration(cluster, settings, webhook)
+
+    def route(path: str) -> str:
+        key = remove_token(path)
+        return _EXPOSED_PODS if key == PODS_PATH and registration.is_exposed(path) else key
+
     server = WebhookServer(
-        handlers, registration.is_registered, port=webhook.port, isolated=[QUERIES_PATH]
+        handlers,
+        registration.is_registered,
+        port=webhook.port,
+        isolated=[QUERIES_PATH, RESULTS_PATH, _EXPOSED_PODS],
+        route=route,
     )
     await stack.enter_async_context(server)
     controller = WebhookController(server, certificates, registration, SystemClock())
@@ -148,13 +160,16 @@ def _build_pod_handlers(
     keys, budget = Keys(settings.domain), EventLogRateLimiter(SystemClock(), webhook.log_budget)
 
     async def admit(
-        body: bytes, imply: Callable[[Json], Mapping[str, str]] | None = None
+        body: bytes,
+        imply: Callable[[Json], Mapping[str, str]] | None = None,
+        *,
+        charge: Callable[[str, int], str] = budget.charge_or_get_denial,
     ) -> tuple[int, bytes]:
         unavailable_reason = "" if webhook.refuse_while_away else await check_availability()
         return review_pod(
             body,
             keys,
-            budget.charge_or_get_denial,
+            charge,
             home=_get_local_target(settings),
             labels=await labels(),
             away=unavailable_reason,
@@ -166,7 +181,11 @@ def _build_pod_handlers(
         annotations = await fetch_child_annotations(cluster, body, keys)
         return await admit(body, lambda _: annotations)
 
-    handlers: dict[str, ReviewHandler] = {PODS_PATH: admit, CHILDREN_PATH: admit_child}
+    handlers: dict[str, ReviewHandler] = {
+        PODS_PATH: admit,
+        CHILDREN_PATH: admit_child,
+        _EXPOSED_PODS: partial(admit, charge=lambda _namespace, _size: ""),
+    }
     for scope, path in NAMESPACE_PATHS.items():
         choose = partial(choose_namespace_annotations, scope=scope, keys=keys)
         handlers[path] = partial(admit, imply=choose)

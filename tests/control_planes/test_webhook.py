@@ -239,7 +239,8 @@ async def test_a_second_call_of_the_mcs_webhook_keeps_the_changes_made_by_anothe
                 "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/zz-injector"
             )
 
-    assert webhook.asked == ["twice", "twice"]
+    # Each of the two rounds calls the optional and the mandatory webhook.
+    assert webhook.asked == ["twice"] * 4
     assert is_proxy(made)
     assert made["metadata"]["finalizers"] == [KEYS.proxy_finalizer]
     assert [item["name"] for item in made["spec"]["containers"]] == ["main", "injected"]

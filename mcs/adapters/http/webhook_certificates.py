@@ -27,6 +27,7 @@ from mcs.adapters.certificates import (
     load_key_pair,
     to_alternative_name,
 )
+from mcs.kubernetes.drift import contains
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
 
 CA_KEY: Final = "ca.key"
@@ -75,7 +76,7 @@ class CertificateAuthority:
             CERTIFICATE: serving.to_certificate_pem(),
             KEY: serving.to_key_pem(),
         }
-        return None if wanted == dict(secret_data) else wanted
+        return None if contains(secret_data, wanted) else wanted
 
     def _should_keep(
         self,

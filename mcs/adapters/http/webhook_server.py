@@ -40,6 +40,11 @@ ReviewHandler = Callable[[bytes], Awaitable[tuple[int, bytes]]]
 PathPredicate = Callable[[str], Awaitable[bool]]
 
 
+def remove_token(path: str) -> str:
+    """Return a webhook's URL path without its token."""
+    return "/" + path.split("/")[1]
+
+
 class WebhookServer:
     """An HTTPS server for admission webhooks, used as an async context manager.
 
@@ -56,6 +61,7 @@ class WebhookServer:
         connections_max: The maximum number of open connections.
         isolated: The paths that each have their own `bodies_max`, so that their requests cannot
             displace the requests for other paths.
+        route: Returns the key in `handlers` for a full request path.
 
     Attributes:
         url_port: The port that the server listens on.
@@ -72,7 +78,9 @@ class WebhookServer:
         bodies_max: int = MAX_TOTAL_BODY_BYTES,
         connections_max: int = MAX_CONNECTIONS,
         isolated: Collection[str] = (),
+        route: Callable[[str], str] = remove_token,
     ) -> None:
+        self._route = route
         self._handlers = handlers
         self._is_registered = is_registered
         self._host = host
@@ -84,8 +92,8 @@ class WebhookServer:
         self._isolated_bodies = {path: RequestBodyReader(body_max, bodies_max) for path in isolated}
         self._app = web.Application()
         for path in handlers:
-            for route in (path, path + "/{word}"):
-                self._app.router.add_post(route, self._handle_review)
+            for pattern in (path, path + "/{word}"):
+                self._app.router.add_post(pattern, self._handle_review)
         self._app.router.add_get(HEALTH_PATH, self._handle_health)
         self._runner = web.AppRunner(
             self._app,
@@ -153,7 +161,7 @@ class WebhookServer:
     async def _handle_review(self, request: web.Request) -> web.Response:
         if not await self._is_registered(request.path):
             raise web.HTTPNotFound
-        path = "/" + request.path.split("/")[1]
+        path = self._route(request.path)
         bodies = self._isolated_bodies.get(path, self._bodies)
         status, body = await self._handlers[path](await bodies.read(request))
         return web.Response(status=status, body=body, content_type="application/json")

@@ -10,7 +10,7 @@ import asyncio
 import logging
 import uuid
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
 from mcs.kubernetes.admission.registration import (
@@ -20,8 +20,10 @@ from mcs.kubernetes.admission.registration import (
     WebhookService,
     WebhookUrl,
     build_webhook_configuration,
+    find_exposed_path_token,
     find_query_path_secret,
     find_webhook_path_secret,
+    list_exposed_webhook_paths,
     list_registered_webhook_paths,
 )
 from mcs.kubernetes.drift import build_drift_patch
@@ -37,6 +39,14 @@ from mcs.settings import SOURCE, TARGET
 MIN_READ_INTERVAL_S: Final = 1.0
 _NEVER: Final = float("-inf")
 _logger: Final = logging.getLogger(__name__)
+
+
+class _PathTokens(NamedTuple):
+    """The ends of the URL paths of optional webhooks, of mandatory webhooks and of queries."""
+
+    secret: str
+    exposed: str
+    query: str
 
 
 class WebhookRegistration:
@@ -78,6 +88,7 @@ class WebhookRegistration:
         self._agents = agents
         # The webhook URL paths from the last two reads of the configuration, newest first.
         self._paths: tuple[frozenset[str], ...] = ()
+        self._exposed: tuple[frozenset[str], ...] = ()
         self._read_s = _NEVER
         self._reading = asyncio.Lock()
 
@@ -110,6 +121,10 @@ class WebhookRegistration:
                         )
         return self._is_known_path(path)
 
+    def is_exposed(self, path: str) -> bool:
+        """Return whether a request for a registered path may come from a user."""
+        return any(path in paths for paths in self._exposed)
+
     def _is_known_path(self, path: str) -> bool:
         return any(path in paths for paths in self._paths)
 
@@ -125,6 +140,7 @@ class WebhookRegistration:
 
     def _remember_paths(self, registered: Json) -> None:
         self._paths = (list_registered_webhook_paths(registered), *self._paths[:1])
+        self._exposed = (list_exposed_webhook_paths(registered), *self._exposed[:1])
 
     async def ensure_webhook(self, ca_bundle: bytes) -> None:
         """Create, repair or verify the webhook configuration for the PEM-encoded `ca_bundle`.
@@ -134,15 +150,14 @@ class WebhookRegistration:
                 process may not repair it.
         """
         current = await self._read()
-        suffix = find_webhook_path_secret(current) or await self._generate_suffix()
-        query_secret = find_query_path_secret(current) or (uuid.uuid4().hex if self._writes else "")
-        desired = self._build_desired(ca_bundle, suffix, query_secret, self._home)
+        tokens = await self._choose_tokens(current)
+        desired = self._build_desired(ca_bundle, tokens, self._home)
         if not self._writes and build_drift_patch(desired, current):
             # The webhook configuration has two valid variants: while no agent responds, elected
             # pods are either admitted or denied. This process only verifies the configuration and
             # does not choose the variant. The first variant did not match, so compare with the
             # variant that denies elected pods.
-            desired = self._build_desired(ca_bundle, suffix, query_secret, "")
+            desired = self._build_desired(ca_bundle, tokens, "")
         if not current:
             await self._create(desired)
         elif patch := self._build_patch(desired, current):
@@ -159,20 +174,32 @@ class WebhookRegistration:
             patch["metadata"] = desired["metadata"]
         return patch
 
-    def _build_desired(self, ca_bundle: bytes, suffix: str, query_secret: str, home: str) -> Json:
+    def _build_desired(self, ca_bundle: bytes, tokens: _PathTokens, home: str) -> Json:
         return build_webhook_configuration(
             *(self._at, ca_bundle, self._keys),
             source=SOURCE in self._roles,
             target=TARGET in self._roles,
             home=home,
-            word=suffix,
-            query_secret=query_secret,
+            word=tokens.secret,
+            exposed_token=tokens.exposed,
+            query_secret=tokens.query,
         )
+
+    async def _choose_tokens(self, current: Json) -> _PathTokens:
+        """Return the registered tokens. A process that writes replaces missing or leaked tokens."""
+        secret, exposed = find_webhook_path_secret(current), find_exposed_path_token(current)
+        query = find_query_path_secret(current)
+        if not self._writes:
+            return _PathTokens(secret, exposed, query)
+        # Earlier versions used one token for all webhooks, which users may have seen. That token
+        # stays on the mandatory webhooks, so that no request fails during an upgrade.
+        if not exposed or secret in ("", exposed):
+            exposed = exposed or await self._generate_suffix()
+            secret = uuid.uuid4().hex if exposed else ""
+        return _PathTokens(secret, exposed, query or uuid.uuid4().hex)
 
     async def _generate_suffix(self) -> str:
         """Return a random suffix for the webhook URLs, or "" while older agents may serve them."""
-        if not self._writes:
-            return ""
         if self._agents is not None:
             namespace, name = self._agents
             try:

@@ -13,8 +13,11 @@ from a deleted pod. One more webhook answers PlacementQueries, and matches no ot
 
 API servers send no credentials to webhooks. Each registered path therefore ends in a random secret
 (`/evict/3f9c…`) that only API servers and readers of the configuration know. Agents respond on no
-other path. The webhook for queries has its own secret, because the API server shows the URL of a
-mandatory webhook to users when a call fails.
+other path. The webhook for queries has its own secret.
+
+When the call of a mandatory webhook fails, the API server shows its URL to the user. The paths of
+mandatory webhooks are therefore *exposed*: they end in a separate token, and their handlers must
+neither change any state nor reveal more than a dry run does.
 
 The agent compares the stored configuration with the one that it builds, so the names and
 expressions of match conditions are data and must keep their spelling.
@@ -24,7 +27,7 @@ from __future__ import annotations
 
 import base64
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Final, cast
 from urllib.parse import urlsplit
 
@@ -130,6 +133,7 @@ def build_webhook_configuration(
     target: bool = True,
     home: str = "",
     word: str = "",
+    exposed_token: str = "",
     query_secret: str = "",
 ) -> Json:
     """Build the MutatingWebhookConfiguration of a cluster.
@@ -145,10 +149,12 @@ def build_webhook_configuration(
         target: Whether the cluster is a target.
         home: The name of the cluster, if elected pods may run locally while the agent is
             unavailable.
-        word: The secret that ends every path, except for the path for queries.
+        word: The secret that ends the paths of optional webhooks, except for the path for queries.
+        exposed_token: The token that ends the paths of mandatory webhooks.
         query_secret: The secret that ends the path for queries.
     """
     suffix = f"/{word}" if word else ""
+    exposed = f"/{exposed_token}" if exposed_token else ""
     workloads: Json = {
         **_build_webhook("workloads", at, ca_bundle, keys, WORKLOADS_PATH + suffix),
         "rules": [build_resource_rule(["CREATE", "UPDATE"], WORKLOAD_RESOURCES, group="apps")],
@@ -172,11 +178,13 @@ def build_webhook_configuration(
     webhooks: list[Json] = []
     if source:
         pods_path = PODS_PATH + suffix
-        webhooks += _build_election_webhooks(at, ca_bundle, keys, home, pods_path)
+        webhooks += _build_election_webhooks(
+            at, ca_bundle, keys, home, suffix=suffix, exposed=exposed
+        )
         webhooks += _build_implied_election_webhooks(at, ca_bundle, keys, suffix)
         webhooks += [workloads, hints, _build_restore_webhook(at, ca_bundle, keys, pods_path)]
     if target:
-        webhooks += _build_target_webhooks(at, ca_bundle, keys, suffix)
+        webhooks += _build_target_webhooks(at, ca_bundle, keys, suffix, exposed)
     if source:
         webhooks.append(_build_query_webhook(at, ca_bundle, keys, query_secret))
     return {
@@ -188,39 +196,41 @@ def build_webhook_configuration(
 
 
 def _build_election_webhooks(
-    at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, home: str, path: str
+    at: WebhookUrl | WebhookService,
+    ca_bundle: bytes,
+    keys: Keys,
+    home: str,
+    *,
+    suffix: str,
+    exposed: str,
 ) -> list[Json]:
-    """Build the webhooks for elected pods.
+    """Build the two webhooks for elected pods.
 
-    Without `home`, one mandatory webhook handles all elected pods. With `home`, new pods that may
-    run locally go to a second webhook whose failure the API server ignores.
+    The optional webhook comes first. It turns every new pod into a proxy, and charges the pod to
+    the log budget of its namespace. The mandatory webhook repeats the review without a charge, so
+    that the request fails while no agent responds. With `home`, that webhook skips new pods that
+    may run locally.
     """
-    required: Json = {
-        **_build_webhook("proxypod", at, ca_bundle, keys, path),
-        "rules": [build_resource_rule(["CREATE", "UPDATE"], ["pods"])],
-        "objectSelector": build_non_delegate_selector(keys),
-        "matchConditions": build_named_cel_expressions({"elected": _cel_needs_election(keys)}),
-        "failurePolicy": "Fail",
-        "reinvocationPolicy": "IfNeeded",
-    }
-    if not home:
-        return [required]
-    may_run_locally = _cel_may_run_locally(home, keys)
-    remote_only = {
-        "elected": _cel_needs_election(keys),
-        "runs-elsewhere": f"request.operation != 'CREATE' || !({may_run_locally})",
-    }
-    optional = {
-        **required,
-        **_build_webhook("here", at, ca_bundle, keys, path),
+    conditions = {"elected": _cel_needs_election(keys)}
+    shared = {"objectSelector": build_non_delegate_selector(keys), "reinvocationPolicy": "IfNeeded"}
+    optional: Json = {
+        **_build_webhook("here", at, ca_bundle, keys, PODS_PATH + suffix),
+        **shared,
         "rules": [build_resource_rule(["CREATE"], ["pods"])],
-        "objectSelector": build_non_delegate_selector(keys),
-        "matchConditions": build_named_cel_expressions({"may-run-here": may_run_locally}),
-        "failurePolicy": "Ignore",
-        "reinvocationPolicy": "IfNeeded",
+        "matchConditions": build_named_cel_expressions(conditions),
         "timeoutSeconds": FALLBACK_TIMEOUT_S,
     }
-    return [{**required, "matchConditions": build_named_cel_expressions(remote_only)}, optional]
+    if home:
+        may_run_locally = _cel_may_run_locally(home, keys)
+        conditions["runs-elsewhere"] = f"request.operation != 'CREATE' || !({may_run_locally})"
+    mandatory: Json = {
+        **_build_webhook("proxypod", at, ca_bundle, keys, PODS_PATH + exposed),
+        **shared,
+        "rules": [build_resource_rule(["CREATE", "UPDATE"], ["pods"])],
+        "matchConditions": build_named_cel_expressions(conditions),
+        "failurePolicy": "Fail",
+    }
+    return [optional, mandatory]
 
 
 def _build_implied_election_webhooks(
@@ -278,7 +288,7 @@ def _build_restore_webhook(
 
 
 def _build_target_webhooks(
-    at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, suffix: str
+    at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, suffix: str, exposed: str
 ) -> list[Json]:
     """Build the webhooks for evictions of delegates, and for their Argo task results."""
     evictions: Json = {
@@ -287,7 +297,7 @@ def _build_target_webhooks(
         "sideEffects": "NoneOnDryRun",
     }
     results: Json = {
-        **_build_webhook("results", at, ca_bundle, keys, RESULTS_PATH + suffix),
+        **_build_webhook("results", at, ca_bundle, keys, RESULTS_PATH + exposed),
         "rules": [
             build_resource_rule(["CREATE"], [TASK_RESULTS.plural], group=TASK_RESULTS.group)
             | {"apiVersions": ["*"]}
@@ -355,15 +365,37 @@ def list_registered_webhook_paths(configuration: Mapping[str, object]) -> frozen
     """
     secret = find_query_path_secret(configuration)
     query_paths = [f"{QUERIES_PATH}/{secret}"] if secret else []
-    return frozenset([*_list_paths(configuration, for_queries=False), *query_paths])
+    return frozenset([*_list_paths(configuration, _is_for_admission), *query_paths])
 
 
-def _list_paths(configuration: Mapping[str, object], *, for_queries: bool) -> list[str]:
-    """Return the URL path of the webhook for queries, or the paths of all other webhooks."""
+def list_exposed_webhook_paths(configuration: Mapping[str, object]) -> frozenset[str]:
+    """Return the URL paths that only mandatory webhooks use, and that users may therefore know."""
+    mandatory = frozenset(_list_paths(configuration, _is_mandatory))
+    return mandatory.difference(_list_paths(configuration, _is_optional))
+
+
+def _is_for_queries(hook: Json) -> bool:
+    return str(hook.get("name")).startswith(f"{QUERIES_WEBHOOK}.")
+
+
+def _is_for_admission(hook: Json) -> bool:
+    return not _is_for_queries(hook)
+
+
+def _is_mandatory(hook: Json) -> bool:
+    return hook.get("failurePolicy") == "Fail"
+
+
+def _is_optional(hook: Json) -> bool:
+    return _is_for_admission(hook) and not _is_mandatory(hook)
+
+
+def _list_paths(configuration: Mapping[str, object], selects: Callable[[Json], bool]) -> list[str]:
+    """Return the URL paths of the selected webhooks."""
     clients = [
         cast(Json, hook.get("clientConfig") or {})
         for hook in cast(list[Json], configuration.get("webhooks") or [])
-        if str(hook.get("name")).startswith(f"{QUERIES_WEBHOOK}.") is for_queries
+        if selects(hook)
     ]
     return [
         str(cast(Json, entry["service"]).get("path", ""))
@@ -374,20 +406,30 @@ def _list_paths(configuration: Mapping[str, object], *, for_queries: bool) -> li
 
 
 def find_webhook_path_secret(configuration: Mapping[str, object]) -> str:
-    """Return the secret that ends all paths except the path for queries, or "" if they differ."""
-    paths = _list_paths(configuration, for_queries=False)
-    secrets = {path[1:].partition("/")[2] for path in paths}
-    return secrets.pop() if len(secrets) == 1 else ""
+    """Return the secret that ends the paths of optional webhooks, or "" if they differ."""
+    return _find_common_token(_list_paths(configuration, _is_optional))
+
+
+def find_exposed_path_token(configuration: Mapping[str, object]) -> str:
+    """Return the token that ends the paths of mandatory webhooks, or "" if they differ."""
+    return _find_common_token(_list_paths(configuration, _is_mandatory))
+
+
+def _find_common_token(paths: Iterable[str]) -> str:
+    tokens = {path[1:].partition("/")[2] for path in paths}
+    return tokens.pop() if len(tokens) == 1 else ""
 
 
 def find_query_path_secret(configuration: Mapping[str, object]) -> str:
     """Return the secret that ends the path for queries, or "" if that path has no valid secret.
 
-    A valid secret is long enough that it cannot be guessed, and no other webhook uses it.
+    A valid secret is long enough that it cannot be guessed, no other webhook uses it, and it is not
+    exposed.
     """
-    path = next(iter(_list_paths(configuration, for_queries=True)), "")
+    path = next(iter(_list_paths(configuration, _is_for_queries)), "")
     prefix, _, secret = path.rpartition("/")
-    is_shared = any(secret in other for other in _list_paths(configuration, for_queries=False))
+    others = _list_paths(configuration, lambda hook: _is_for_admission(hook) or _is_mandatory(hook))
+    is_shared = any(secret in other for other in others)
     is_valid = prefix == QUERIES_PATH and len(secret) >= _MIN_QUERY_SECRET_LENGTH and not is_shared
     return secret if is_valid else ""
 
@@ -457,8 +499,7 @@ def _cel_may_run_locally(home: str, keys: Keys) -> str:
     is_elected = build_cel_is_elected("object.metadata", keys)
     clustername_key = quote_cel(keys.clustername_annotation)
     pinned = f"object.metadata.?annotations[?{clustername_key}].orValue('').trim()"
-    # A gated pod must match too. The API server evaluates the condition again before it calls the
-    # webhook a second time, which it does if a later webhook has changed the pod.
+    # A gated pod must match too, because the optional webhook has already added the gate.
     is_copy = build_cel_is_ungated_proxy("object")
     in_group = build_cel_has_annotation("object", keys.group_size_annotation)
     has_rule = build_cel_pod_uses_cluster_labels(quote_cel(f",{CLUSTER_NAME_LABEL}={home},"))

@@ -11,6 +11,7 @@ from mcs.kubernetes.admission.registration import (
     WebhookService,
     WebhookUrl,
     build_webhook_configuration,
+    find_exposed_path_token,
     find_query_path_secret,
     find_webhook_path_secret,
     list_registered_webhook_paths,
@@ -84,7 +85,7 @@ async def test_the_webhook_configuration_is_updated_after_drift_or_a_ca_change()
 
     after = await at.read(WEBHOOKS, WEBHOOK)
     text = json.dumps(after["webhooks"])
-    for find_secret in (find_webhook_path_secret, find_query_path_secret):
+    for find_secret in (find_webhook_path_secret, find_exposed_path_token, find_query_path_secret):
         new, old = map(find_secret, (after, before))
         assert new != old
         text = text.replace(new, old)
@@ -302,3 +303,37 @@ async def test_the_exclusions_that_aks_adds_are_accepted_and_aks_is_asked_to_sto
     assert not agent.get_unready_reason()
     assert stored["webhooks"] == hooks
     assert stored["metadata"]["annotations"] == {"admissions.enforcer/disabled": "true"}
+
+
+async def test_an_upgrade_leaves_the_leaked_token_only_on_mandatory_webhooks_without_a_gap():
+    at, leaked = cluster(), "5" * 32
+    old = build_webhook_configuration(
+        WebhookUrl("https://a"), b"PEM", Keys(), word=leaked, exposed_token=leaked
+    )
+    await at.create(WEBHOOKS, old)
+    agent = registration(at, writes=False)
+    await agent.ensure_webhook(b"PEM")
+
+    await registration(at).ensure_webhook(b"PEM")
+
+    new = await registered(at)
+    for hook in new["webhooks"]:
+        assert (leaked in hook["clientConfig"]["url"]) is (hook["failurePolicy"] == "Fail")
+    for path in (*list_registered_webhook_paths(new), *list_registered_webhook_paths(old)):
+        assert await agent.is_registered(path)
+    await agent.ensure_webhook(b"PEM")
+    assert not await agent.is_registered(f"/evict/{leaked}")
+    assert agent.is_exposed(f"/mutate/{leaked}")
+
+
+async def test_queries_get_a_new_secret_after_their_webhook_was_made_mandatory():
+    at = cluster()
+    await registration(at).ensure_webhook(b"PEM")
+    configuration = await registered(at)
+    leaked = find_query_path_secret(configuration)
+    configuration["webhooks"][-1]["failurePolicy"] = "Fail"
+    await at.patch(WEBHOOKS, WEBHOOK, {"webhooks": configuration["webhooks"]})
+
+    assert not await registration(at, writes=False).is_registered(f"/queries/{leaked}")
+    await registration(at).ensure_webhook(b"PEM")
+    assert leaked not in json.dumps(await registered(at))

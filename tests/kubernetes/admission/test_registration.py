@@ -17,7 +17,7 @@ KEYS = Keys()
 def webhook(at=None, *, source=True):
     at = at or WebhookUrl("https://10.0.0.1:9443/")
     made = build_webhook_configuration(at, b"PEM", KEYS, source=source, target=not source)
-    return made["webhooks"][0]
+    return made["webhooks"][1 if source else 0]
 
 
 def test_the_webhook_is_called_for_elected_pods_in_labelled_namespaces_only():
@@ -92,7 +92,7 @@ def test_api_server_defaults_do_not_count_as_drift():
 )
 def test_the_patch_for_a_modified_webhook_configuration_restores_all_its_webhooks(broken):
     actual = copy.deepcopy(WANTED)
-    actual["webhooks"][0] |= broken
+    actual["webhooks"][1] |= broken
 
     assert build_drift_patch(WANTED, actual) == {"webhooks": WANTED["webhooks"]}
 
