@@ -16,6 +16,7 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.agent.stand_ins.problems import diagnose_stand_in, format_describe_command
+from mcs.agent.stand_ins.relay_spec import RelaySpecInformer
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import AlreadyExists, ClusterError, Conflict, NotFound
 from mcs.kubernetes.container_ports import list_declared_tcp_ports, uses_host_network
@@ -92,6 +93,7 @@ class StandInController:
         self._stand_ins = StandInInformer(
             context.cluster, context.keys, context.clock, self._namespace, self._on_stand_in
         )
+        self._relays = RelaySpecInformer(context)
         self._heartbeats = TargetHeartbeats(context.log)
         # Whether each target runs a relay, according to its last heartbeat.
         self._has_relay: dict[str, bool] = {}
@@ -110,6 +112,8 @@ class StandInController:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._stand_ins.run())
             tasks.create_task(self._heartbeats.run())
+            tasks.create_task(self._relays.run())
+            await self._relays.synced.wait()
             for cache in self._stand_ins, self._services, context.pods, context.namespaces:
                 await cache.synced.wait()
             await self._heartbeats.caught_up.wait()
@@ -277,6 +281,7 @@ class StandInController:
             image=self._image,
             mcs_namespace=self._context.settings.lease.namespace,
             namespace_uid=namespace.metadata.uid,
+            relay_spec=self._relays.get_newest_spec(),
         )
         try:
             with contextlib.suppress(AlreadyExists):

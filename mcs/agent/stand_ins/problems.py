@@ -8,12 +8,12 @@ from typing import Final
 
 from mcs.errors import ClusterError, Unavailable
 from mcs.kubernetes.kinds import PODS
-from mcs.kubernetes.pods.stand_ins import StandIn
+from mcs.kubernetes.pods.stand_ins import STAND_IN_CONTAINER, StandIn
 from mcs.ports import Cluster, HttpRequest
 from mcs.stand_in import PROBLEM_PREFIX
 
 LOG_TIMEOUT_S: Final = 5.0
-_LOG_OPTIONS: Final = "?tailLines=1&limitBytes=1024"
+_LOG_OPTIONS: Final = f"?container={STAND_IN_CONTAINER}&tailLines=1&limitBytes=1024"
 
 
 async def diagnose_stand_in(cluster: Cluster, namespace: str, stand_in: StandIn) -> str:

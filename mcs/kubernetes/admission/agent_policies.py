@@ -32,6 +32,7 @@ from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
 from mcs.kubernetes.objects.alias_services import ALIAS_PREFIX, NAME_SLICE_MANAGER
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
 from mcs.kubernetes.pods.identity import MAX_TOKEN_LIFETIME_S
+from mcs.kubernetes.pods.stand_ins import STAND_IN_CONTAINER
 from mcs.names import (
     ALIAS_PORTS,
     EXEC_ROLE,
@@ -214,18 +215,34 @@ def _build_delegate_change_policy(user: str, keys: Keys) -> list[Json]:
 def build_stand_in_image_policy(namespace: str, user: str, image: str) -> list[Json]:
     """Build the policy that lets the agent create stand-in pods only with the image of mcs.
 
+    Admission may rewrite the image, for example to the name in a mirror. It has then done the same
+    to the pods of the agent and the relay, which the agent cannot change. Those pods are the
+    parameters of the policy, and an image is allowed too if all of them run it.
+
     This is a separate policy, so that the policies of a cluster without a relay name no image.
     """
     stand_ins = {"kubernetes.io/metadata.name": format_stand_in_namespace(namespace)}
-    return _build_restriction(
+    restriction, binding = _build_restriction(
         "mcs-agent-stand-in-image",
         user,
         [build_resource_rule(["CREATE"], ["pods"])],
-        f"object.spec.containers.all(c, c.image == {quote_cel(image)})",
-        "create stand-in pods only with the image that the manifests of mcs were generated for. "
-        "If another tool rewrites image names, pass the rewritten name as --image",
+        # The policy `mcs-agent-pods` ensures that admission has added all other containers.
+        f"object.spec.containers.all(c, c.name != {quote_cel(STAND_IN_CONTAINER)} || "
+        f"c.image == {quote_cel(image)} || "
+        "params.spec.containers.exists(p, p.name in ['agent', 'relay'] && p.image == c.image))",
+        "create stand-in pods only with the image in the manifests of mcs, or with the image that "
+        "all pods of the agent and the relay run. If another tool rewrites image names, pass the "
+        "rewritten name as --image",
         namespaces={"matchLabels": stand_ins},
     )
+    apps = {"key": "app.kubernetes.io/name", "operator": "In", "values": ["mcs-agent", RELAY_APP]}
+    cast(Json, restriction["spec"])["paramKind"] = {"apiVersion": "v1", "kind": "Pod"}
+    cast(Json, binding["spec"])["paramRef"] = {
+        "namespace": namespace,
+        "selector": {"matchExpressions": [apps]},
+        "parameterNotFoundAction": "Deny",
+    }
+    return [restriction, binding]
 
 
 def _build_endpoint_slice_policy(user: str) -> list[Json]:

@@ -20,6 +20,7 @@ from mcs.kubernetes.admission.policies import (
     build_resource_rule,
     quote_cel,
 )
+from mcs.kubernetes.admission.sent_fields import build_cel_sent_only_keys, build_cel_was_added
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import LIMIT_RANGES, NAMESPACES, NETWORK_POLICIES, QUOTAS, Kind
 from mcs.kubernetes.objects.referenced_objects import POD_SECURITY_LABEL
@@ -174,7 +175,8 @@ def _list_template_checks() -> dict[str, str]:
         NAMESPACES: _cel_namespace_matches(),
         QUOTAS: (
             f"{is_named} && !has({_SPEC}.scopes) && !has({_SPEC}.scopeSelector) && "
-            f"size({_SPEC}.?hard.orValue({{}})) == size({_TEMPLATE}.?quota.orValue({{}})) && "
+            + build_cel_sent_only_keys("spec.hard", f"k in {_TEMPLATE}.?quota.orValue({{}})")
+            + " && "
             + _cel_has_quantities(f"{_SPEC}.hard", f"{_TEMPLATE}.?quota.orValue({{}})")
         ),
         # The API server derives missing defaults from the other amounts, so only the amounts that
@@ -205,7 +207,7 @@ def _list_template_checks() -> dict[str, str]:
 
 
 def _cel_namespace_matches() -> str:
-    """Return CEL that is true if a new namespace has exactly the metadata of the template."""
+    """Return CEL that is true if the agent sent exactly the namespace metadata of the template."""
     level = f"{_TEMPLATE}.?podSecurity.orValue({quote_cel(NamespaceTemplate().pod_security)})"
     enabled = quote_cel(NAMESPACE_ENABLED)
     required = {
@@ -216,14 +218,19 @@ def _cel_namespace_matches() -> str:
         "'kubernetes.io/metadata.name'": "variables.name",
     }
     labels, extra = "object.metadata.labels", f"{_TEMPLATE}.?labels.orValue({{}})"
+    notes = f"{_TEMPLATE}.?annotations.orValue({{}})"
+    is_required = " || ".join(f"k == {key}" for key in required)
     return " && ".join(
         [
             *(f"{labels}[?({key})].orValue('') == {value}" for key, value in required.items()),
             f"{extra}.all(k, {labels}[?k] == {extra}[?k])",
-            f"size({labels}) == {len(required)} + size({extra})",
-            f"object.metadata.?annotations.orValue({{}}) == {_TEMPLATE}.?annotations.orValue({{}})",
-            "!has(object.metadata.finalizers)",
-            "!has(dyn(object.metadata).ownerReferences)",
+            build_cel_sent_only_keys("metadata.labels", f"{is_required} || k in {extra}"),
+            f"{notes}.all(k, object.metadata.?annotations[?k] == {notes}[?k])",
+            build_cel_sent_only_keys("metadata.annotations", f"k in {notes}"),
+            *(
+                f"(!has(dyn(object).{path}) || {build_cel_was_added(path)})"
+                for path in ("metadata.finalizers", "metadata.ownerReferences")
+            ),
         ]
     )
 

@@ -19,18 +19,34 @@ from mcs.kubernetes.container_ports import (
     list_tcp_service_ports,
     resolve_target_port,
 )
-from mcs.kubernetes.json_data import Json, get_dict
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import NOTHING, CamelCaseStruct, Pod, ServiceSpec
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.scale_down import SAFE_TO_EVICT
-from mcs.names import RELAY_APP, STAND_IN_PORT, Keys, format_stand_in_namespace
+from mcs.names import EXCLUDE_FROM_BACKUP, RELAY_APP, STAND_IN_PORT, Keys, format_stand_in_namespace
 
 STAND_IN_APP: Final = "mcs-stand-in"
+STAND_IN_CONTAINER: Final = "stand-in"
+# A stand-in opts out of service meshes, because their proxies would hide the client's address.
+STAND_IN_LABELS: Final = {
+    "app.kubernetes.io/name": STAND_IN_APP,
+    "sidecar.istio.io/inject": "false",
+    "istio.io/dataplane-mode": "none",
+    "kuma.io/sidecar-injection": "disabled",
+    **EXCLUDE_FROM_BACKUP,
+}
+STAND_IN_ANNOTATIONS: Final = {
+    SAFE_TO_EVICT: "true",
+    "linkerd.io/inject": "disabled",
+    "consul.hashicorp.com/connect-inject": "false",
+}
 READINESS_PORT: Final = 10199
 """The port of a stand-in's readiness probe, which the stand-in cannot forward."""
 MAX_PORT: Final = 65535
 # A stand-in on a failed node is replaced after this time, instead of the usual five minutes.
 _NODE_FAILURE_TOLERATION_S: Final = 5
+_NODE_FAILURE_TAINTS: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+_STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing")
 # The name also becomes the host name, which has at most 63 characters.
 _NAME_PREFIX_LENGTH: Final = 45
 
@@ -192,6 +208,7 @@ def build_stand_in_manifest(
     image: str,
     mcs_namespace: str,
     namespace_uid: str,
+    relay_spec: Json | None = None,
 ) -> Json:
     """Build the manifest of a stand-in pod, which meets the Pod Security level `restricted`.
 
@@ -203,6 +220,7 @@ def build_stand_in_manifest(
         image: The container image of mcs.
         mcs_namespace: The namespace of the relay.
         namespace_uid: The uid of the namespace for stand-ins.
+        relay_spec: The spec of a relay pod. The stand-in may run on the same nodes.
     """
     namespace = format_stand_in_namespace(mcs_namespace)
     # `kubectl drain` refuses to evict a pod without a controller. The proxy cannot be the owner,
@@ -210,26 +228,17 @@ def build_stand_in_manifest(
     owner = {"apiVersion": "v1", "kind": "Namespace", "name": namespace, "uid": namespace_uid}
     metadata = {
         "name": name,
-        "labels": {"app.kubernetes.io/name": STAND_IN_APP, keys.stand_in_label: proxy_uid},
-        "annotations": {keys.stand_in_route_annotation: _encode(route), SAFE_TO_EVICT: "true"},
+        "labels": {**STAND_IN_LABELS, keys.stand_in_label: proxy_uid},
+        "annotations": {keys.stand_in_route_annotation: _encode(route), **STAND_IN_ANNOTATIONS},
         "ownerReferences": [owner | {"controller": True}],
-    }
-    toleration = {
-        "operator": "Exists",
-        "effect": "NoExecute",
-        "tolerationSeconds": _NODE_FAILURE_TOLERATION_S,
     }
     spec = {
         "automountServiceAccountToken": False,
         "enableServiceLinks": False,
-        "nodeSelector": {"kubernetes.io/os": "linux"},
-        "tolerations": [
-            {"key": f"node.kubernetes.io/{taint}", **toleration}
-            for taint in ("not-ready", "unreachable")
-        ],
+        **_build_node_constraints(relay_spec or {}),
+        # The image sets the user ID. OpenShift assigns its own, and refuses a pod that sets one.
         "securityContext": {
             "runAsNonRoot": True,
-            "runAsUser": 65532,
             "seccompProfile": {"type": "RuntimeDefault"},
             "sysctls": [{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}],
         },
@@ -238,9 +247,32 @@ def build_stand_in_manifest(
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
 
+def _build_node_constraints(relay_spec: Json) -> Json:
+    """Return the node selector, node affinity and tolerations of a stand-in.
+
+    The relay's priority is left out, because users could then preempt other pods with stand-ins.
+    """
+    briefly = {
+        "operator": "Exists",
+        "effect": "NoExecute",
+        "tolerationSeconds": _NODE_FAILURE_TOLERATION_S,
+    }
+    inherited = get_list(relay_spec, "tolerations")
+    constraints: Json = {
+        "nodeSelector": {**get_dict(relay_spec, "nodeSelector"), "kubernetes.io/os": "linux"},
+        "tolerations": [
+            *({"key": taint, **briefly} for taint in _NODE_FAILURE_TAINTS),
+            *(each for each in inherited if each.get("key") not in _NODE_FAILURE_TAINTS),
+        ],
+    }
+    if affinity := get_dict(get_dict(relay_spec, "affinity"), "nodeAffinity"):
+        constraints["affinity"] = {"nodeAffinity": affinity}
+    return constraints
+
+
 def _build_container(image: str, mcs_namespace: str) -> Json:
     return {
-        "name": "stand-in",
+        "name": STAND_IN_CONTAINER,
         "image": image,
         "imagePullPolicy": "IfNotPresent",
         "command": build_stand_in_command(mcs_namespace),
@@ -250,6 +282,12 @@ def _build_container(image: str, mcs_namespace: str) -> Json:
             "tcpSocket": {"port": READINESS_PORT},
             "periodSeconds": 1,
             "failureThreshold": 5,
+        },
+        # Common admission policies require this probe. It fails after an hour without readiness.
+        "livenessProbe": {
+            "tcpSocket": {"port": READINESS_PORT},
+            "periodSeconds": 60,
+            "failureThreshold": 60,
         },
         "resources": {"requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"memory": "256Mi"}},
         "securityContext": {
@@ -289,7 +327,7 @@ def parse_stand_in(pod: Pod, keys: Keys) -> StandIn:
         is_ready=bool(addresses) and "Ready" in conditions and conditions["Ready"].status == "True",
         is_terminating=meta.deletion_timestamp is not None,
         has_ended=has_ended,
-        waiting_reason=next((reason for reason in reasons if reason != "ContainerCreating"), ""),
+        waiting_reason=next((reason for reason in reasons if reason not in _STARTING_REASONS), ""),
     )
 
 

@@ -344,3 +344,29 @@ async def test_a_pod_with_the_label_of_a_stand_in_in_another_namespace_is_ignore
 
         assert await show(proxy) == ("Pending", None, None)
         assert (await source.pod("forged")).metadata.deletion_timestamp is None
+
+
+async def test_a_stand_in_may_run_on_the_nodes_of_the_relay_and_not_on_those_of_an_impostor():
+    def place(pool):
+        term = {"matchExpressions": [{"key": pool, "operator": "Exists"}]}
+        required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+        return {
+            "nodeSelector": {"pool": pool},
+            "tolerations": [{"key": pool, "operator": "Exists"}],
+            "affinity": {"nodeAffinity": required},
+        }
+
+    async with run_source() as source:
+        await source.cluster.create(NAMESPACES, {"metadata": {"name": "mcs-system"}})
+        for namespace, pool in ("mcs-system", "infra"), ("default", "gpu"):
+            metadata = {"name": "relay", "labels": {"app.kubernetes.io/name": "mcs-relay"}}
+            relay = {"metadata": metadata, "spec": DECLARED | place(pool) | {"nodeName": "n1"}}
+            await source.cluster.create(PODS, relay, namespace=namespace)
+        await source.add_pod()
+
+        [stand_in] = await source.list_stand_ins()
+        spec = (await source.cluster.read(PODS, stand_in.name, namespace=NAMESPACE))["spec"]
+        assert spec["nodeSelector"] == {"pool": "infra", "kubernetes.io/os": "linux"}
+        assert spec["affinity"] == place("infra")["affinity"]
+        assert spec["tolerations"][2:] == place("infra")["tolerations"]
+        assert "runAsUser" not in spec["securityContext"]
