@@ -17,11 +17,6 @@ import msgspec
 
 from mcs.deployment.workloads import build_app_labels
 from mcs.errors import Refused, Unavailable
-from mcs.kubernetes.objects.network_policies import (
-    IngressClient,
-    is_ingress_allowed,
-    select_isolating_policies,
-)
 from mcs.kubernetes.pods.stand_ins import MAX_PORT
 from mcs.names import RELAY_APP
 from mcs.ports import DuplexConnection
@@ -47,8 +42,9 @@ CONNECT_TIMEOUT_S: Final = 4.0
 # The delay before a test is repeated. It also gives the network plugin time to apply a new policy.
 RETEST_DELAY_S: Final = 2.0
 WORKERS: Final = 32
-# The relay does not know its own address. This placeholder matches only an `ipBlock` for everyone.
-_UNKNOWN_ADDRESS: Final = "0.0.0.0"
+# The relay does not know its own address. These placeholders match only an `ipBlock` for everyone.
+_UNKNOWN_IPV4: Final = "0.0.0.0"
+_UNKNOWN_IPV6: Final = "::"
 
 T = TypeVar("T")
 _Port = Annotated[int, msgspec.Meta(ge=1, le=MAX_PORT)]
@@ -109,7 +105,9 @@ class DelegatePortServer:
 
     def __init__(self, context: RelayContext) -> None:
         self._context = context
-        self._policies = NetworkPolicyAuthorizer(context.cluster, context.clock, context.namespaces)
+        self._policies = NetworkPolicyAuthorizer(
+            context.cluster, context.clock, context.namespaces, context.settings.namespace
+        )
         # The last test of each port by the delegate's uid, or None while the first test runs.
         self._tests: dict[str, dict[int, _PortTest | None]] = {}
         self._queue = WorkQueue(self._test_port, context.clock, name="port tests", workers=WORKERS)
@@ -184,24 +182,18 @@ class DelegatePortServer:
         except Unavailable:
             # A closed port does not make a local pod unready either. However, some network plugins
             # reject forbidden connections instead of dropping them, which looks the same.
-            is_blocked = bool(policies) and self._is_forbidden(delegate, port, policies)
+            is_blocked = bool(policies) and self._is_forbidden(delegate, port)
         tests[port] = _PortTest(is_blocked, policies)
 
-    def _is_forbidden(
-        self, delegate: PodIdentity, port: int, policies: list[dict[str, Any]]
-    ) -> bool:
+    def _is_forbidden(self, delegate: PodIdentity, port: int) -> bool:
         """Return whether NetworkPolicies forbid connections from the relay to a delegate's port."""
         context = self._context
         names = [name for name, number in delegate.named_ports.items() if number == port]
-        own = context.namespaces.get(context.settings.namespace)
-        relay = IngressClient(
-            _UNKNOWN_ADDRESS,
-            context.settings.namespace,
-            (own.metadata.labels if own else None) or {},
-            build_app_labels(RELAY_APP),
-        )
-        isolating = select_isolating_policies(policies, delegate.labels)
-        return not is_ingress_allowed(isolating, delegate.namespace, relay, port, names)
+        address, describe = delegate.addresses[0], self._policies.describe_pod
+        unknown = _UNKNOWN_IPV6 if ":" in address else _UNKNOWN_IPV4
+        relay = describe(unknown, context.settings.namespace, build_app_labels(RELAY_APP))
+        server = describe(address, delegate.namespace, delegate.labels)
+        return not self._policies.permits("Ingress", server, relay, port, names)
 
 
 def _decode(payload: bytes, kind: type[T]) -> T:

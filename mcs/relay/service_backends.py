@@ -8,9 +8,6 @@ from typing import NamedTuple
 
 from mcs.kubernetes.objects.network_policies import (
     IngressClient,
-    is_egress_allowed,
-    is_ingress_allowed,
-    select_isolating_policies,
 )
 from mcs.kubernetes.objects.open_services import (
     BackendEndpoint,
@@ -50,7 +47,6 @@ class BackendChooser:
         policies: NetworkPolicyAuthorizer,
     ) -> None:
         self._pods = context.pods
-        self._namespaces = context.namespaces
         self._services = services
         self._policies = policies
         self._connection_numbers = itertools.count()
@@ -105,25 +101,19 @@ class BackendChooser:
         # A pod with the host's network counts as an address, and has no policies of its own.
         pods = [named] if named else self._pods.list_at(address)
         servers: list[PodIdentity | None] = [pod for pod in pods if not pod.has_host_network]
-        egress = select_isolating_policies(
-            self._policies.get_policies(client.namespace), client.labels, "Egress"
-        )
+        # A dual-stack client would connect from its address in the family of the backend.
+        own = (each for each in client.addresses if (":" in each) == (":" in address))
+        origin = self._describe(client, next(own, ""))
         for server in servers or [None]:
             ports = server.named_ports if server else {}
             names = [name for name, number in ports.items() if number == port]
             peer = self._describe(server, address)
-            if not is_egress_allowed(egress, client.namespace, peer, port, names):
+            if not self._policies.permits("Egress", origin, peer, port, names):
                 return (
                     f"the egress NetworkPolicies of pod {client} do not allow port {port} of "
                     f"Service {route.key}"
                 )
-            if server is None:
-                continue
-            ingress = select_isolating_policies(
-                self._policies.get_policies(server.namespace), server.labels
-            )
-            origin = self._describe(client, next(iter(client.addresses), ""))
-            if not is_ingress_allowed(ingress, server.namespace, origin, port, names):
+            if server and not self._policies.permits("Ingress", peer, origin, port, names):
                 return (
                     f"the ingress NetworkPolicies of the pods of Service {route.key} do not allow "
                     f"pod {client} on port {port}"
@@ -133,6 +123,4 @@ class BackendChooser:
     def _describe(self, pod: PodIdentity | None, address: str) -> IngressClient:
         if pod is None:
             return IngressClient(address)
-        namespace = self._namespaces.get(pod.namespace)
-        labels = (namespace.metadata.labels if namespace else None) or {}
-        return IngressClient(address, pod.namespace, labels, pod.labels)
+        return self._policies.describe_pod(address, pod.namespace, pod.labels)

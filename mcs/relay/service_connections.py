@@ -109,7 +109,9 @@ class ServiceConnector:
         cluster, clock = context.cluster, context.clock
         self._ledger = Ledger()
         self._services = OpenServiceInformer(cluster, clock, context.namespaces)
-        self._policies = NetworkPolicyAuthorizer(cluster, clock, context.namespaces)
+        self._policies = NetworkPolicyAuthorizer(
+            cluster, clock, context.namespaces, context.settings.namespace
+        )
         self._accounts = Informer(
             cluster,
             SERVICE_ACCOUNTS,

@@ -56,7 +56,9 @@ class StandInListener:
         self._context = context
         namespace = format_stand_in_namespace(context.settings.namespace)
         self._stand_ins = StandInInformer(cluster, context.keys, clock, namespace, self._on_change)
-        self._policies = NetworkPolicyAuthorizer(cluster, clock, context.namespaces)
+        self._policies = NetworkPolicyAuthorizer(
+            cluster, clock, context.namespaces, context.settings.namespace
+        )
         selector = ",".join(map("=".join, build_app_labels(RELAY_APP).items()))
         self._relays = Informer(
             cluster, PODS, clock, keep=self._get_relay_addresses, labels=selector
@@ -179,7 +181,11 @@ class StandInListener:
             return True
         proxy = Pod(metadata=Metadata(namespace=route.namespace, labels=route.labels))
         names = [name for name, number in route.named_ports.items() if number == greeting.port]
-        return await self._policies.is_allowed(greeting.client, proxy, greeting.port, *names)
+        clients = self._context.pods.list_at(greeting.client)
+        primary = next(iter(clients)).addresses[0] if len(clients) == 1 else ""
+        return await self._policies.is_allowed(
+            greeting.client, proxy, greeting.port, *names, primary_address=primary
+        )
 
 
 async def _read_greeting(connection: DuplexConnection) -> tuple[_Greeting, bytes]:

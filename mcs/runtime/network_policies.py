@@ -7,17 +7,21 @@ to or from mcs, and the target's plugin does not know the policies.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from typing import Any, Final
 
 from mcs.errors import ClusterError
 from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS, NetworkPolicy, Pod
+from mcs.kubernetes.objects.cilium_policies import is_allowed_by_cilium
 from mcs.kubernetes.objects.network_policies import (
     IngressClient,
+    Labels,
+    is_egress_allowed,
     is_ingress_allowed,
     select_isolating_policies,
 )
 from mcs.ports import Clock, Cluster
+from mcs.runtime.informers.cilium import CiliumInformer
 from mcs.runtime.informers.informer import Informer
 from mcs.runtime.informers.namespaces import NamespaceInformer
 
@@ -39,7 +43,7 @@ class NetworkPolicyAuthorizer:
         cluster: The API server of the source.
         clock: The clock for the cache and for back-off.
         namespaces: The namespaces of the source. The caller runs this informer.
-        on_change: Called after a NetworkPolicy has changed. It must not block or raise.
+        mcs_namespace: The namespace of mcs.
     """
 
     def __init__(
@@ -47,7 +51,7 @@ class NetworkPolicyAuthorizer:
         cluster: Cluster,
         clock: Clock,
         namespaces: NamespaceInformer,
-        on_change: Callable[[], None] = lambda: None,
+        mcs_namespace: str,
     ) -> None:
         self._cluster = cluster
         self._clock = clock
@@ -57,32 +61,64 @@ class NetworkPolicyAuthorizer:
             NETWORK_POLICIES,
             clock,
             keep=lambda policy: policy.spec,
-            on_change=lambda _before, _after: on_change(),
         )
-        self.synced = self._policies.synced
+        self._cilium = CiliumInformer(cluster, clock, namespaces, mcs_namespace)
+        self.synced = asyncio.Event()
         # The expiry time and the lookup task for each client address.
         self._cache: dict[str, tuple[float, asyncio.Task[IngressClient]]] = {}
 
     async def run(self) -> None:
         """Watch the NetworkPolicies until cancelled."""
-        await self._policies.run()
+        async with asyncio.TaskGroup() as tasks:
+            for cache in self._policies, self._cilium:
+                tasks.create_task(cache.run())
+                await cache.synced.wait()
+            self.synced.set()
 
     def get_policies(self, namespace: str) -> Collection[dict[str, Any]]:
         """Return the specs of the NetworkPolicies in a namespace."""
         return self._policies.objects.get(namespace, {}).values()
 
-    async def is_allowed(self, address: str, proxy: Pod, port: int, *names: str) -> bool:
+    async def is_allowed(
+        self, address: str, proxy: Pod, port: int, *names: str, primary_address: str = ""
+    ) -> bool:
         """Return whether NetworkPolicies let the client at `address` connect to a proxy's port.
 
         `names` are the names of that container port, which a policy may use instead of the number.
+        The API server finds a dual-stack client only by its `primary_address`.
         """
-        meta = proxy.metadata
-        applicable = select_isolating_policies(self.get_policies(meta.namespace), meta.labels or {})
-        if not applicable:
+        pod = self.describe_pod("", proxy.metadata.namespace, proxy.metadata.labels or {})
+        if not select_isolating_policies(self.get_policies(pod.namespace), pod.labels):
             return True
-        return is_ingress_allowed(
-            applicable, meta.namespace, await self._get_client(address), port, names
+        client = await self._get_client(primary_address or address)
+        return self.permits("Ingress", pod, client._replace(address=address), port, names)
+
+    def permits(
+        self,
+        direction: str,
+        pod: IngressClient,
+        peer: IngressClient,
+        port: int,
+        names: Collection[str],
+    ) -> bool:
+        """Return whether the `Ingress` or `Egress` policies of a pod allow a TCP connection."""
+        if self._cilium.is_active:
+            own = self._cilium.list_policies(pod.namespace)
+            if is_allowed_by_cilium(own, direction, pod, peer, (port, *names)):
+                return True
+            # Cilium selects pods only by their labels.
+            peer = peer._replace(matches_ip_blocks=not peer.namespace)
+        policies = select_isolating_policies(
+            self.get_policies(pod.namespace), pod.labels, direction
         )
+        evaluate = is_ingress_allowed if direction == "Ingress" else is_egress_allowed
+        return evaluate(policies, pod.namespace, peer, port, names)
+
+    def describe_pod(self, address: str, namespace: str, labels: Labels) -> IngressClient:
+        """Return a pod as one end of a connection."""
+        cached = self._namespaces.get(namespace)
+        namespace_labels = (cached.metadata.labels if cached else None) or {}
+        return IngressClient(address, namespace, namespace_labels, labels)
 
     async def _get_client(self, address: str) -> IngressClient:
         """Return the pod and labels of the client at an IP address, using a short-lived cache.
@@ -108,6 +144,4 @@ class NetworkPolicyAuthorizer:
         if len(listed.items) != 1:
             return IngressClient(address)
         meta = listed.items[0].metadata
-        namespace = self._namespaces.get(meta.namespace)
-        namespace_labels = (namespace.metadata.labels if namespace else None) or {}
-        return IngressClient(address, meta.namespace, namespace_labels, meta.labels or {})
+        return self.describe_pod(address, meta.namespace, meta.labels or {})

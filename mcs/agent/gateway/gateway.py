@@ -143,7 +143,9 @@ class ServiceGateway:
         self._services = services
         self._stand_ins = stand_ins
         self._changed = changed
-        self._clients = NetworkPolicyAuthorizer(context.cluster, context.clock, context.namespaces)
+        self._clients = NetworkPolicyAuthorizer(
+            context.cluster, context.clock, context.namespaces, context.settings.lease.namespace
+        )
         self._connections = 0
         self._service_connections = Counter[ServiceKey]()
         self._turns = itertools.count(1)

@@ -31,12 +31,14 @@ class IngressClient(NamedTuple):
             network.
         namespace_labels: The labels of that namespace.
         labels: The labels of the peer's pod.
+        matches_ip_blocks: Whether an `ipBlock` can select the peer.
     """
 
     address: str
     namespace: str = ""
     namespace_labels: Labels = {}
     labels: Labels = {}
+    matches_ip_blocks: bool = True
 
 
 def select_isolating_policies(
@@ -130,6 +132,8 @@ def _covers_client(peers: Sequence[Spec] | None, namespace: str, client: Ingress
 
 def _is_peer(peer: Spec, namespace: str, client: IngressClient) -> bool:
     if block := peer.get("ipBlock"):
+        if not client.matches_ip_blocks:
+            return False
         if not client.address:
             # Only a block that contains every address is certain to contain an unknown one.
             return str(block["cidr"]).endswith("/0") and not block.get("except")
