@@ -16,6 +16,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.agent.peers.evictions import EvictionAdmissionHandler
 from mcs.agent.webhook.certificates import CertificateSecret
 from mcs.agent.webhook.implied_election import fetch_child_annotations, is_in_elected_namespace
+from mcs.agent.webhook.injected_values import fetch_injected_annotation
 from mcs.agent.webhook.log_budget import EventLogRateLimiter
 from mcs.agent.webhook.queries import QueryAdmissionHandler
 from mcs.agent.webhook.registration import WebhookRegistration
@@ -163,17 +164,18 @@ def _build_pod_handlers(
         body: bytes,
         imply: Callable[[Json], Mapping[str, str]] | None = None,
         *,
-        charge: Callable[[str, int], str] = budget.charge_or_get_denial,
+        is_exposed: bool = False,
     ) -> tuple[int, bytes]:
         unavailable_reason = "" if webhook.refuse_while_away else await check_availability()
         return review_pod(
             body,
             keys,
-            charge,
+            (lambda _namespace, _size: "") if is_exposed else budget.charge_or_get_denial,
             home=_get_local_target(settings),
             labels=await labels(),
             away=unavailable_reason,
             class_labels=await fetch_class_labels(cluster, body),
+            injected="" if is_exposed else await fetch_injected_annotation(cluster, body),
             imply=imply,
         )
 
@@ -184,7 +186,7 @@ def _build_pod_handlers(
     handlers: dict[str, ReviewHandler] = {
         PODS_PATH: admit,
         CHILDREN_PATH: admit_child,
-        _EXPOSED_PODS: partial(admit, charge=lambda _namespace, _size: ""),
+        _EXPOSED_PODS: partial(admit, is_exposed=True),
     }
     for scope, path in NAMESPACE_PATHS.items():
         choose = partial(choose_namespace_annotations, scope=scope, keys=keys)

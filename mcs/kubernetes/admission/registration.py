@@ -62,7 +62,6 @@ from mcs.kubernetes.admission.policies import (
     quote_cel,
 )
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
-from mcs.kubernetes.drift import build_drift_patch
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.task_results import INSTANCE_LABEL, MCS_INSTANCE_ID, TASK_RESULTS
 from mcs.kubernetes.pods.inferred_groups import ELECTED_BY_OWNER
@@ -444,9 +443,6 @@ def find_fallback_cluster(configuration: Mapping[str, object]) -> str:
         msgspec.json.encode(configuration.get("webhooks")).decode()
     )
     return match[1] if match else ""
-
-
-build_webhook_drift_patch = build_drift_patch
 
 
 def _cel_needs_election(keys: Keys) -> str:
