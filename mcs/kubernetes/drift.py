@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, cast
 
+import msgspec
+
 from mcs.kubernetes.json_data import Json
 
 _EXCLUDING_OPERATORS: Final = ("NotIn", "DoesNotExist")
@@ -18,12 +20,14 @@ _SYSTEM_PREFIXES: Final = ("kube-", "gke-", "gmp-", "aks-", "openshift")
 
 
 def contains(stored: object, wanted: object) -> bool:
-    """Return whether the JSON value `stored` has everything in `wanted`.
+    """Return whether the JSON value or struct `stored` has everything in `wanted`.
 
     Objects may have additional keys at any depth, and label selectors may have additional
     exclusions. Other lists must have the same length, because an additional RBAC rule, subject or
     endpoint changes the meaning of an object.
     """
+    if isinstance(wanted, msgspec.Struct):
+        return contains(msgspec.to_builtins(stored), msgspec.to_builtins(wanted))
     if isinstance(wanted, Mapping):
         if not isinstance(stored, Mapping):
             return not wanted and stored is None
@@ -33,8 +37,8 @@ def contains(stored: object, wanted: object) -> bool:
             else contains(stored.get(key), value)
             for key, value in wanted.items()
         )
-    if isinstance(wanted, list):
-        items = cast(list[object], stored) if isinstance(stored, list) else []
+    if isinstance(wanted, list | tuple):
+        items = stored if isinstance(stored, list | tuple) else ()
         return len(items) == len(wanted) and all(map(contains, items, wanted))
     return stored == wanted
 

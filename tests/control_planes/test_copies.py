@@ -149,3 +149,19 @@ async def test_an_agent_reaches_secrets_only_in_namespaces_that_opted_in(federat
         return not await may("get", "secrets", namespace)
 
     await federation.wait("no access any more", closed)
+
+
+async def test_a_copy_in_a_disabled_namespace_stays_until_its_pod_is_gone(federation, namespace):
+    source, target = federation.planes["c1"], federation.planes["c2"]
+    variables = {"envFrom": [{"secretRef": {"name": "db"}}]}
+    await source.apply([secret("db", namespace, key="YQ==")])
+    await source.apply([pod("p", namespace=namespace, cluster="c2", container=variables)])
+    await source.api.wait_pod("p", "Running", namespace=namespace)
+
+    await target.kubectl("label", "namespace", namespace, "multicluster-scheduler-")
+    bindings = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}/rolebindings"
+    await target.api.wait_gone(f"{bindings}/mcs-copies")
+    assert await copies(target, namespace)
+    await source.api.delete(place(namespace, "pods", "p"))
+
+    await target.api.wait_gone(place(namespace, "secrets", make_copy_name("c1", "db")))

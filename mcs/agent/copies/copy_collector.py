@@ -63,6 +63,7 @@ class CopyGarbageCollector:
             unused = {
                 key: uid
                 for namespace in sorted(namespaces)
+                if not self._namespaces.is_disabled(namespace)
                 for key, uid in (await self._list_uids(namespace)).items()
                 if not self._table.is_used(key)
             }
@@ -98,7 +99,11 @@ class CopyGarbageCollector:
         try:
             for kind in COPY_KINDS_BY_NAME:
                 copies = await self._writer.list(namespace, kind)
-                uids |= {key: metadata.uid for key, metadata in copies.items()}
+                uids |= {
+                    key: metadata.uid
+                    for key, metadata in copies.items()
+                    if not metadata.deletion_timestamp
+                }
         except ClusterError as error:
             if self._failures.get(namespace) != str(error):
                 _logger.warning(

@@ -68,6 +68,7 @@ class CopyController:
     def __init__(self, context: AgentContext) -> None:
         self._sealed = context.sealed
         self._clock = clock = context.clock
+        self._namespaces = context.namespaces
         self._keys = context.keys
         self._notify: Callable[[str], None] = lambda _: None
         self._table = CopyUsageTable()
@@ -280,6 +281,9 @@ class CopyController:
         )
         try:
             match response.state:
+                case CopyContentStatus.FOUND if self._namespaces.is_disabled(key.namespace):
+                    # The agent is giving up its access, so it could never delete a new copy.
+                    problem = f"namespace {key.namespace} of the target is not enabled for mcs"
                 case CopyContentStatus.FOUND:
                     written = await self._writer.write(key, extract_copy_content(response.content))
                     if isinstance(written, str):

@@ -99,6 +99,12 @@ class CopyWriter:
             if existing is not None and uid in {"", existing.uid}:
                 await self._delete_unchanged(key, existing)
 
+    async def is_managed(self, key: CopyKey) -> bool:
+        """Return whether a copy exists, and no other client has taken it over."""
+        with contextlib.suppress(NotFound):
+            return await self._read_copy(key) is not None
+        return False
+
     async def list(self, namespace: str, kind: str, source: str = "") -> dict[CopyKey, Metadata]:
         """Return the metadata of the copies of one kind in a namespace, optionally for one source.
 

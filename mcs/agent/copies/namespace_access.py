@@ -3,6 +3,7 @@
 The manifests define the ClusterRole `mcs-copies` but do not bind it. The agent binds the role to
 itself in each labeled namespace, and deletes the binding when the label is removed. An admission
 policy denies such bindings in all other namespaces, so a stolen token cannot gain more access.
+Before it deletes a binding, the agent cleans up the namespace (see `namespace_cleanup`).
 """
 
 from __future__ import annotations
@@ -12,11 +13,14 @@ import logging
 from asyncio import TaskGroup
 from typing import Final
 
+from mcs.agent.copies.copy_writer import describe_error_without_content
+from mcs.agent.copies.namespace_cleanup import NamespaceCleaner
 from mcs.decisions.rejections import accepts_delegates
 from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Kind, MetadataOnlyObject, Namespace
+from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.namespaces import NamespaceInformer
 from mcs.runtime.retry import retry
@@ -30,6 +34,10 @@ RETRY_S: Final = 2.0
 # This is the retry delay after a Forbidden error. The agent has to keep retrying, because
 # Kubernetes does not notify it when the missing permission is granted.
 FORBIDDEN_RETRY_S: Final = 300.0
+# The time for writes that are in flight to arrive, before a disabled namespace is cleaned up.
+CLEANUP_DELAY_S: Final = 1.0
+# After this time, the agent gives up its access even if the cleanup keeps failing.
+CLEANUP_TIMEOUT_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
 
@@ -40,7 +48,10 @@ class NamespaceAccessController:
     It maintains one RoleBinding for `user` in each of those namespaces.
     """
 
-    def __init__(self, cluster: Cluster, clock: Clock, user: str) -> None:
+    def __init__(self, cluster: Cluster, clock: Clock, user: str, keys: Keys) -> None:
+        self._cleaner = NamespaceCleaner(cluster, keys)
+        # When each namespace that still has a binding was first seen without its label.
+        self._disabled_s: dict[str, float] = {}
         self._cluster = cluster
         self._clock = clock
         self._user = user
@@ -79,8 +90,11 @@ class NamespaceAccessController:
     async def _reconcile(self, namespace: str) -> float | None:
         cached = self._namespaces.get(namespace)
         wanted = cached is not None and accepts_delegates(cached)
-        if cached is not None and cached.metadata.deletion_timestamp is not None:
+        if cached is None or cached.metadata.deletion_timestamp is not None:
             wanted = False
+        elif not wanted and namespace in self._bound and not await self._clean_up(namespace):
+            return CLEANUP_DELAY_S
+        self._disabled_s.pop(namespace, None)
         if wanted == (namespace in self._bound):
             return None
         try:
@@ -102,6 +116,23 @@ class NamespaceAccessController:
             )
             return FORBIDDEN_RETRY_S
         return None
+
+    async def _clean_up(self, namespace: str) -> bool:
+        """Clean up a disabled namespace, and return whether its binding may be deleted."""
+        now_s = self._clock.monotonic()
+        elapsed_s = now_s - self._disabled_s.setdefault(namespace, now_s)
+        if elapsed_s < CLEANUP_DELAY_S:
+            return False
+        try:
+            await self._cleaner.clean_up(namespace)
+        except ClusterError as error:
+            if elapsed_s < CLEANUP_TIMEOUT_S:
+                return False
+            _logger.warning(
+                "cannot clean up the disabled namespace %s (%s): delete the copies of mcs there",
+                *(namespace, describe_error_without_content(error)),
+            )
+        return True
 
     def _build_binding(self) -> Json:
         role = {"apiGroup": RBAC_GROUP, "kind": "ClusterRole", "name": COPIES_ROLE}

@@ -20,6 +20,8 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.errors import AlreadyExists, Conflict, Forbidden, Invalid, NoAnswer, NotFound, Unavailable
+from mcs.kubernetes.drift import contains
+from mcs.kubernetes.json_data import get_dict
 from mcs.kubernetes.kinds import LAST_APPLIED, SERVICES, Service, ServiceSpec
 from mcs.kubernetes.objects.alias_services import find_source_of_name_service
 from mcs.kubernetes.objects.shared_services import (
@@ -122,7 +124,8 @@ class _CachedService(NamedTuple):
     resource_version: str
     source: str
     spec: ServiceSpec | None
-    has_last_applied: bool
+    last_applied: str
+    is_terminating: bool
     name_source: str
 
 
@@ -135,6 +138,7 @@ class ServiceCopyController:
         self._clock = context.clock
         self._sealed = context.sealed
         self._pods = context.pods
+        self._namespaces = context.namespaces
         self._recorder = context.recorder
         self._keys = context.keys
         self._running: defaultdict[str, dict[str, str]] = defaultdict(dict)
@@ -174,7 +178,8 @@ class ServiceCopyController:
             resource_version=metadata.resource_version,
             source=find_source_of_service_copy(service, self._keys),
             spec=make_portable_service_spec(service.spec),
-            has_last_applied=LAST_APPLIED in (metadata.annotations or {}),
+            last_applied=(metadata.annotations or {}).get(LAST_APPLIED, ""),
+            is_terminating=metadata.deletion_timestamp is not None,
             name_source=find_source_of_name_service(service, self._keys),
         )
 
@@ -282,6 +287,8 @@ class ServiceCopyController:
 
     async def _write(self, source: str, key: ServiceKey, spec: ServiceSpec) -> None:
         cached = self._services.objects.get(key.namespace, {}).get(key.name)
+        if self._namespaces.is_disabled(key.namespace):
+            return
         if cached is None:
             await self._create(source, key, spec)
         elif cached.name_source == source:
@@ -296,8 +303,13 @@ class ServiceCopyController:
             # create it again.
             if await self._delete(key, cached):
                 self._queue.add_after(source, DEBOUNCE_S)
-        elif cached.spec != spec or not cached.has_last_applied:
+        else:
             manifest = build_service_copy(key.name, spec, source, self._keys)
+            # The annotation reveals fields that the original has lost, which the stored spec cannot
+            # distinguish from the additions of a webhook.
+            applied = get_dict(get_dict(manifest, "metadata"), "annotations")[LAST_APPLIED]
+            if cached.last_applied == applied and contains(cached.spec, spec):
+                return
             version = cached.resource_version
             patch = build_service_copy_patch(
                 manifest, cached.spec, uid=cached.uid, resource_version=version
@@ -327,7 +339,9 @@ class ServiceCopyController:
             self._warn(source, key, spec, error.message)
 
     async def _delete(self, key: ServiceKey, cached: _CachedService) -> bool:
-        """Delete a Service copy unless it was just modified. Return False if that is forbidden."""
+        """Delete a Service copy unless it was just modified. Return False if the copy stays."""
+        if cached.is_terminating:
+            return False
         try:
             await self._cluster.delete(
                 SERVICES,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 from collections import defaultdict
+from functools import partial
 from typing import Final
 
 from mcs.agent.context import AgentContext
@@ -13,9 +14,11 @@ from mcs.errors import AlreadyExists, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import SERVICES, Service
 from mcs.kubernetes.objects.alias_services import (
+    RELAY_SELECTOR_LABELS,
     AliasService,
     build_alias_manifest,
     build_alias_ports,
+    choose_selector_labels,
     make_alias_name,
     may_reuse_cluster_ip,
     parse_alias_service,
@@ -119,15 +122,12 @@ class AliasWriter:
         ports = {port: kept.get(port) or self._assign_port() for port in service.tcp_ports}
         if not all(ports.values()):
             return f"all {len(ALIAS_PORTS)} ports of the relay are in use"
+        if alias is not None and alias.is_terminating:
+            return (
+                f"its alias {self._namespace}/{alias.name} is being deleted. Check its finalizers"
+            )
         try:
-            if alias is None:
-                await self._create(source, service, ports)
-            elif ports != alias.relay_ports:
-                patch = {
-                    "metadata": {"uid": alias.uid, "resourceVersion": alias.resource_version},
-                    "spec": {"ports": build_alias_ports(ports)},
-                }
-                await self._cluster.patch(SERVICES, alias.name, patch, namespace=self._namespace)
+            await self._apply(source, service, ports)
         except (AlreadyExists, Conflict, NotFound):
             # The cache is behind. The next sync sees the current state.
             pass
@@ -137,18 +137,51 @@ class AliasWriter:
 
     async def delete(self, alias: AliasService) -> None:
         """Delete an alias Service."""
+        if alias.is_terminating:
+            return
         with contextlib.suppress(NotFound, Conflict):
             await self._cluster.delete(
                 SERVICES, alias.name, namespace=self._namespace, uid=alias.uid
             )
+
+    async def _apply(self, source: str, service: OpenService, ports: dict[int, int]) -> None:
+        """Write an alias, with a distinct selector if admission refuses the shared selector.
+
+        The shared selector is preferred, because it also selects the relays of earlier versions.
+        """
+        alias = self.get(source, service)
+        if alias is not None and ports == alias.relay_ports:
+            return
+        write = partial(self._update, alias) if alias else partial(self._create, source, service)
+        if not (alias and alias.has_distinct_selector):
+            try:
+                await write(ports, {})
+            except (Forbidden, Invalid) as error:
+                if "selector" not in error.message.lower():
+                    raise
+            else:
+                return
+        await write(ports, choose_selector_labels(ports))
+
+    async def _update(
+        self, alias: AliasService, ports: dict[int, int], labels: dict[str, str]
+    ) -> None:
+        selector = {key: labels.get(key) for key in RELAY_SELECTOR_LABELS}
+        patch = {
+            "metadata": {"uid": alias.uid, "resourceVersion": alias.resource_version},
+            "spec": {"ports": build_alias_ports(ports), "selector": selector},
+        }
+        await self._cluster.patch(SERVICES, alias.name, patch, namespace=self._namespace)
 
     def _assign_port(self) -> int:
         """Return an unused relay port, or 0 if all ports are in use."""
         candidates = itertools.islice(self._ports, len(ALIAS_PORTS))
         return next((port for port in candidates if not self._port_users.get(port)), 0)
 
-    async def _create(self, source: str, service: OpenService, ports: dict[int, int]) -> None:
-        selector = build_app_labels(RELAY_APP)
+    async def _create(
+        self, source: str, service: OpenService, ports: dict[int, int], labels: dict[str, str]
+    ) -> None:
+        selector = build_app_labels(RELAY_APP) | labels
         manifest = build_alias_manifest(source, service.key, ports, selector, self._keys)
         # With the same cluster IP, the alias also serves clients that read the address of the
         # Service from the source's API. The API server refuses an address that is in use or that is

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import logging
 import math
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Mapping
 from typing import Final, NamedTuple, cast
 
@@ -27,6 +27,7 @@ from mcs.agent.source_services.catalog import (
     CatalogRequest,
     CatalogResponse,
 )
+from mcs.agent.source_services.name_quota import QUOTA_SHARE, NameQuota
 from mcs.agent.source_services.name_writer import DnsRecord, NameWriter
 from mcs.agent.source_services.plan import (
     NO_TCP_PORT,
@@ -165,6 +166,7 @@ class SourceServiceController:
             labels=context.keys.source_label,
         )
         self._names = NameWriter(context, self._services.objects, self._slices.objects)
+        self._quota = NameQuota(context, self._services.objects)
         self._queue = WorkQueue(
             self._sync_source,
             clock,
@@ -181,10 +183,11 @@ class SourceServiceController:
             return
         self._notify = notify
         async with EndlessTaskGroup() as tasks:
-            tasks.create_task(self._services.run())
-            tasks.create_task(self._slices.run())
-            await self._services.synced.wait()
-            await self._slices.synced.wait()
+            caches = self._services, self._slices, self._quota
+            for cache in caches:
+                tasks.create_task(cache.run())
+            for cache in caches:
+                await cache.synced.wait()
             tasks.create_task(self._queue.run())
 
     async def prepare(self, placement: Placement, manifest: Json) -> ServiceDelay | None:
@@ -265,6 +268,7 @@ class SourceServiceController:
         state = self._sources[source]
         if event.after is None or get_phase(event.after).ended:
             state.running.pop(placement, None)
+            self._quota.forget(event.pod)
             return
         if placement not in state.running:
             self._queue.add_after(source, IDLE_POLL_S)
@@ -310,7 +314,7 @@ class SourceServiceController:
         services = list(plan.wanted.values())
         problems = await map_concurrently(lambda item: self._aliases.write(source, item), services)
         refused = {item.key: text for item, text in zip(services, problems, strict=True) if text}
-        missing |= refused | await self._names.write(source, self._plan_names(source, namespaces))
+        missing |= refused | await self._write_names(source, namespaces)
         self._warn_about_names(source, state, missing)
         for waiting, (selected, left_out) in zip(ready, selections, strict=True):
             left_out |= {item.key: refused[item.key] for item in selected if item.key in refused}
@@ -366,6 +370,24 @@ class SourceServiceController:
         }
         state.namespace_used_s = recent | dict.fromkeys(current, now_s)
         return set(state.namespace_used_s)
+
+    async def _write_names(
+        self, source: str, namespaces: Collection[str]
+    ) -> dict[ServiceName, str]:
+        """Write the name Services that the quotas allow, and return why any name is missing."""
+        state, records = self._sources[source], self._plan_names(source, namespaces)
+        excess = await self._quota.list_excess(
+            source,
+            records,
+            running=state.running.values(),
+            waiting=[each.client for each in state.waiting.values()],
+            source_counts=Counter(
+                ns for each in self._sources.values() for ns in each.namespace_used_s
+            ),
+        )
+        for key in excess:
+            del records[key]
+        return dict.fromkeys(excess, QUOTA_SHARE) | await self._names.write(source, records)
 
     def _plan_names(self, source: str, namespaces: Collection[str]) -> dict[ServiceName, DnsRecord]:
         settings = self._context.settings

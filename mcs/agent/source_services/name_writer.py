@@ -12,6 +12,7 @@ from typing import NamedTuple
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.messages import map_concurrently
 from mcs.errors import AlreadyExists, Conflict, Forbidden, Invalid, NotFound
+from mcs.kubernetes.drift import contains
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import SERVICES, Object, Service, ServiceSpec
 from mcs.kubernetes.objects.alias_services import (
@@ -59,6 +60,7 @@ class NameWriter:
         slices: Mapping[str, Mapping[str, BackendSlice]],
     ) -> None:
         self._cluster = context.cluster
+        self._namespaces = context.namespaces
         self._keys = context.keys
         self._services = services
         self._slices = slices
@@ -97,9 +99,15 @@ class NameWriter:
                 return ""
             await self._complete_takeover(service)
             return "another Service there has the same name"
+        if service is not None and service.metadata.deletion_timestamp:
+            return (
+                "its previous name Service is being deleted. Check the finalizers of that Service"
+            )
         if service is not None and service.spec.external_name != spec.external_name:
             await self._delete(service)
             service = None
+        if self._namespaces.is_disabled(key.namespace):
+            return "" if service else "the namespace is not enabled for mcs there"
         if service is None:
             manifest = build_service_copy(key.name, spec, source, self._keys)
             service = await self._cluster.create(SERVICES, manifest, namespace=key.namespace)
@@ -118,7 +126,7 @@ class NameWriter:
         )
         if existing is None:
             await self._cluster.create(BACKEND_SLICES, manifest, namespace=namespace)
-        elif (existing.endpoints or ()) != endpoints:
+        elif not contains(existing.endpoints, endpoints):
             await self._cluster.patch(BACKEND_SLICES, name, manifest, namespace=namespace)
 
     async def _complete_takeover(self, service: Service) -> None:
@@ -164,6 +172,8 @@ class NameWriter:
 
     async def _delete(self, item: Object) -> None:
         metadata = item.metadata
+        if metadata.deletion_timestamp:
+            return
         # The agent loses its permission when the namespace stops accepting delegates.
         with contextlib.suppress(NotFound, Conflict, Forbidden):
             await self._cluster.delete(

@@ -278,9 +278,11 @@ def build_node_status_patch(
         ("capacity", node.status.capacity or {}, _CAPACITY),
         ("allocatable", allocatable, _build_allocatable(allocatable, allowance)),
     ):
-        if current != wanted:
-            # A null value removes a resource that another client has added.
-            changes[name] = dict.fromkeys(sorted(current)) | wanted
+        # Add-ons advertise extended resources on every node, and restore them after a removal.
+        native = {key: amount for key, amount in current.items() if "/" not in key}
+        if native != wanted:
+            # A null value removes a resource that would count as capacity of this cluster.
+            changes[name] = dict.fromkeys(sorted(native)) | wanted
     if node.status.node_info.kubelet_version != kubernetes_version:
         changes["nodeInfo"] = {"kubeletVersion": kubernetes_version}
     if endpoint is not None:

@@ -25,11 +25,15 @@ from mcs.kubernetes.objects.open_services import (
     ServiceName,
 )
 from mcs.kubernetes.objects.takeover import find_other_field_managers, is_adopted_by_other_owner
-from mcs.names import ALIAS_PORTS, Keys
+from mcs.names import ALIAS_PORTS, EXCLUDE_FROM_BACKUP, Keys
 
 ALIAS_PREFIX: Final = "alias-"
 NAME_SLICE_MANAGER: Final = "mcs-names"
 """The value of the `managed-by` label on the EndpointSlices of name Services."""
+RELAY_SELECTOR_LABELS: Final = {
+    f"mcs/alias-{bit}": "true" for bit in range(len(ALIAS_PORTS).bit_length())
+}
+"""Labels of every relay pod. Each subset of them gives an alias Service a distinct selector."""
 
 # Kubernetes keeps up to 256 addresses at the start of the Service range for static assignment
 # (KEP-3070). The Service `kubernetes` has the first address of the range.
@@ -45,6 +49,8 @@ class AliasService(NamedTuple):
         original: The name that the alias stands for.
         address: The cluster IP of the alias.
         relay_ports: The relay's port for each port of the original.
+        has_distinct_selector: Whether the selector uses `RELAY_SELECTOR_LABELS`.
+        is_terminating: Whether the alias is deleted, and only a finalizer keeps it.
     """
 
     name: str
@@ -54,6 +60,8 @@ class AliasService(NamedTuple):
     original: ServiceName
     address: str
     relay_ports: Mapping[int, int]
+    has_distinct_selector: bool = False
+    is_terminating: bool = False
 
 
 def make_alias_name(source: str, original: ServiceName) -> str:
@@ -73,11 +81,19 @@ def build_alias_manifest(
     return {
         "metadata": {
             "name": make_alias_name(source, original),
-            "labels": {keys.source_label: source},
+            "labels": {keys.source_label: source, **EXCLUDE_FROM_BACKUP},
             "annotations": {keys.copy_of_annotation: str(original)},
         },
         "spec": {"selector": dict(selector), "ports": build_alias_ports(relay_ports)},
     }
+
+
+def choose_selector_labels(relay_ports: Mapping[int, int]) -> dict[str, str]:
+    """Return a subset of `RELAY_SELECTOR_LABELS` that no alias with other relay ports has."""
+    number = min(relay_ports.values()) - ALIAS_PORTS.start + 1
+    return dict(
+        label for bit, label in enumerate(RELAY_SELECTOR_LABELS.items()) if number >> bit & 1
+    )
 
 
 def build_alias_ports(relay_ports: Mapping[int, int]) -> list[Json]:
@@ -111,6 +127,10 @@ def parse_alias_service(service: Service, namespace: str, keys: Keys) -> AliasSe
         original=original,
         address=service.spec.cluster_ip or "",
         relay_ports=relay_ports,
+        has_distinct_selector=any(
+            key in RELAY_SELECTOR_LABELS for key in service.spec.selector or ()
+        ),
+        is_terminating=metadata.deletion_timestamp is not None,
     )
 
 
@@ -171,6 +191,7 @@ def build_name_slice_manifest(
                 MANAGED_BY_LABEL: NAME_SLICE_MANAGER,
                 SERVICE_NAME_LABEL: service,
                 keys.source_label: source,
+                **EXCLUDE_FROM_BACKUP,
             },
             "ownerReferences": [
                 {"apiVersion": "v1", "kind": "Service", "name": service, "uid": uid}

@@ -30,7 +30,7 @@ from mcs.kubernetes.objects.dependencies import (
 )
 from mcs.kubernetes.objects.devices import DEVICE_API
 from mcs.kubernetes.objects.takeover import find_other_field_managers, is_adopted_by_other_owner
-from mcs.names import MAX_POD_NAME, Keys
+from mcs.names import EXCLUDE_FROM_BACKUP, MAX_POD_NAME, Keys
 
 COPY_KINDS_BY_NAME: Final[Mapping[str, Kind[MetadataOnlyObject]]] = {
     CONFIG_MAP: Kind(MetadataOnlyObject, CONFIG_MAP, "configmaps"),
@@ -114,7 +114,7 @@ def build_copy_manifest(content: Json, keys: Keys, *, source: str, name: str) ->
     """Build the manifest for the copy of the object `name` from the cluster `source`."""
     metadata = {
         "name": make_copy_name(source, name),
-        "labels": {keys.source_label: source},
+        "labels": {keys.source_label: source, **EXCLUDE_FROM_BACKUP},
         "annotations": {keys.copy_of_annotation: name},
     }
     return {**content, "metadata": metadata}

@@ -20,6 +20,7 @@ from mcs.kubernetes.container_ports import list_tcp_service_ports
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object, ServicePort, ServiceSpec
 from mcs.kubernetes.objects.shared_services import HEADLESS
+from mcs.names import EXCLUDE_FROM_BACKUP
 
 MANAGED_BY_LABEL: Final = "endpointslice.kubernetes.io/managed-by"
 GATEWAY_MANAGER: Final = "mcs-gateway"
@@ -97,7 +98,7 @@ def build_endpoint_slice_spec(address: str, ports: Mapping[ServicePort, int]) ->
 def build_endpoint_slice_manifest(service: str, uid: str, spec: EndpointSlice) -> Json:
     """Build the manifest of an EndpointSlice, owned by the Service with this name and UID."""
     owner = {"apiVersion": "v1", "kind": "Service", "name": service, "uid": uid}
-    labels = {MANAGED_BY_LABEL: GATEWAY_MANAGER, SERVICE_NAME_LABEL: service}
+    labels = {MANAGED_BY_LABEL: GATEWAY_MANAGER, SERVICE_NAME_LABEL: service, **EXCLUDE_FROM_BACKUP}
     metadata = {
         "name": make_endpoint_slice_name(service),
         "labels": labels,

@@ -20,7 +20,7 @@ import msgspec
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import LAST_APPLIED, Service, ServiceSpec
 from mcs.kubernetes.objects.takeover import find_other_field_managers, is_adopted_by_other_owner
-from mcs.names import Keys
+from mcs.names import EXCLUDE_FROM_BACKUP, Keys
 
 HEADLESS: Final = "None"
 """The value of `spec.clusterIP` for a headless Service."""
@@ -64,7 +64,11 @@ def build_service_copy(name: str, spec: ServiceSpec, source: str, keys: Keys) ->
     `spec` is the result of `restrict_selector_to_source`.
     """
     annotations = {keys.copy_of_annotation: name}
-    metadata = {"name": name, "labels": {keys.source_label: source}, "annotations": annotations}
+    metadata = {
+        "name": name,
+        "labels": {keys.source_label: source, **EXCLUDE_FROM_BACKUP},
+        "annotations": annotations,
+    }
     manifest: Json = {"metadata": metadata, "spec": msgspec.to_builtins(spec)}
     applied = {"apiVersion": "v1", "kind": "Service", **manifest}
     annotations[LAST_APPLIED] = msgspec.json.encode(applied, order="sorted").decode()

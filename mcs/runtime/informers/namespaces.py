@@ -27,6 +27,11 @@ class NamespaceInformer(Informer[Namespace, Namespace]):
         """Return the cached namespace with this name, or None."""
         return self.objects.get("", {}).get(name)
 
+    def is_disabled(self, name: str) -> bool:
+        """Return whether a namespace is known to lack the label that enables mcs."""
+        namespace = self.get(name)
+        return namespace is not None and not accepts_delegates(namespace)
+
     def list_accepting_delegates(self) -> list[str]:
         """Return the sorted names of the namespaces that accept delegates."""
         return sorted(

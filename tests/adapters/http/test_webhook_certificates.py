@@ -126,3 +126,10 @@ def test_a_certificate_and_a_key_that_do_not_match_are_replaced(mine, theirs):
 
     assert made[mine] != FRESH[mine]
     serving(made).verify_directly_issued_by(authorities(made)[0])
+
+
+def test_a_key_that_another_tool_adds_to_the_secret_causes_no_renewal():
+    issuer, now_s = CertificateAuthority(["a"]), 1_800_000_000
+    data = issuer.renew_if_due({}, now_s)
+
+    assert issuer.renew_if_due(data | {"keystore.p12": b"x"}, now_s) is None

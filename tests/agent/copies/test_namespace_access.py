@@ -4,7 +4,7 @@ from mcs.agent.copies import namespace_access
 from mcs.agent.copies.namespace_access import ROLE_BINDINGS, NamespaceAccessController
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import NAMESPACES
-from tests.support.members import Log, Member, running, settled
+from tests.support.members import KEYS, Log, Member, running, settled
 from tools.polling import eventually
 
 LABELLED = {"metadata": {"labels": {"multicluster-scheduler": "enabled"}}}
@@ -17,7 +17,7 @@ async def bound(member):
 
 
 def access(member):
-    return NamespaceAccessController(member.cluster, member.clock, "agent")
+    return NamespaceAccessController(member.cluster, member.clock, "agent", KEYS)
 
 
 async def test_the_agents_role_binding_exists_only_while_the_namespace_has_the_opt_in_label():

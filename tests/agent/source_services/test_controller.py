@@ -57,7 +57,7 @@ class AllocatingCluster(MemoryCluster):
         if manifest["metadata"]["name"].rpartition("-")[0] in self.refused_names:
             raise Forbidden("exceeded quota")
         address = manifest["spec"].get("clusterIP") or next(self._addresses)
-        if not address.startswith(("10.96.", "None")):
+        if not address.startswith(("10.96.", "fd00:", "None")):
             raise Invalid("the provided IP is not in the valid range")
         spec = manifest["spec"] | {"clusterIP": address}
         service = await super().create(kind, manifest | {"spec": spec}, **options)

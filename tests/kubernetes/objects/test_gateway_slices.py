@@ -28,6 +28,7 @@ def test_the_gateway_endpoint_slice_lists_all_ports_and_is_owned_by_the_service(
             "name": "lab-mcs-gateway",
             "labels": {
                 "kubernetes.io/service-name": "lab",
+                "velero.io/exclude-from-backup": "true",
                 "endpointslice.kubernetes.io/managed-by": "mcs-gateway",
             },
             "ownerReferences": [
