@@ -44,7 +44,8 @@ class UnhandledPodTimer:
     def find_problem(self, pod: Pod, observed: DelegateObserved) -> str:
         """Return a message if a delegate has been waiting for its scheduler too long, or ""."""
         placement, nominated = observed.placement, pod.status.nominated_node_name
-        if observed.node or observed.problem or observed.started or observed.deleting:
+        is_handled = observed.node or observed.problem
+        if is_handled or observed.started or observed.deleting:
             self.forget(placement)
             return ""
         limit_s = REPORT_AFTER_S
