@@ -16,6 +16,7 @@ from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.install.sites import InstallationSite
 from mcs.kubernetes.drift import contains
 from mcs.kubernetes.json_data import Json, get_dict, get_list
+from mcs.kubernetes.kinds import NETWORK_POLICIES
 
 DEFAULTS_ANNOTATION: Final = "multicluster-scheduler/default-fields"
 """The annotation that distinguishes a removed field from one that an older version never set."""
@@ -61,7 +62,10 @@ async def keep_changed_fields(
         kind, name = get_kind_of_manifest(manifest), metadata["name"]
         stored = await site.read_if_exists(kind, name, metadata.get("namespace", ""))
         _keep_platform_exclusions(manifest, stored)
-        if kept := _keep_changed_defaults(manifest, stored):
+        kept = _keep_changed_defaults(manifest, stored)
+        if kind.name == NETWORK_POLICIES.name and stored:
+            await _keep_egress_limits(site, get_dict(manifest, "spec"), stored)
+        if kept:
             notes.append(f"{site.name}: kept your {', '.join(kept)} of {kind.name} {name}")
         return manifest
 
@@ -112,6 +116,19 @@ def _keep_changed_defaults(manifest: Json, stored: Json) -> list[str]:
         if parent.get(field) != default:
             kept.append(field)
     return kept
+
+
+async def _keep_egress_limits(site: InstallationSite, spec: Json, stored: Json) -> None:
+    """Keep an upgrade from allowing all egress where the administrator's policies limit it."""
+    if "egress" in spec and _look_up(stored, ("spec", "egress")) is None:
+        namespace = str(get_dict(stored, "metadata")["namespace"])
+        for each in (await site.api.list(NETWORK_POLICIES, namespace=namespace)).items:
+            policy = await site.read_if_exists(NETWORK_POLICIES, each.metadata.name, namespace)
+            if any(get_list(get_dict(policy, "spec"), "egress")):
+                spec.pop("egress", None)
+    # Adding the type `Egress` without a rule would block all outgoing connections.
+    if "egress" not in spec:
+        spec["policyTypes"] = get_dict(stored, "spec")["policyTypes"]
 
 
 def _keep_platform_exclusions(manifest: Json, stored: Json) -> None:
