@@ -18,7 +18,7 @@ from mcs.deployment.permissions import (
     Permission,
     PermissionScope,
 )
-from mcs.deployment.relay_permissions import AGENT_RELAY_PERMISSIONS
+from mcs.deployment.relay_permissions import AGENT_RELAY_PERMISSIONS, CILIUM_PERMISSION
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.admission.registration import WEBHOOK
 from mcs.kubernetes.cluster_labels import CLUSTER_PROPERTY_KINDS
@@ -212,6 +212,7 @@ PERMISSIONS: Final = (
         group="networking.k8s.io",
         roles=[SOURCE],
     ),
+    CILIUM_PERMISSION._replace(roles=[SOURCE]),
     Permission(
         PermissionScope.CLUSTER,
         [ENDPOINT_SLICES.plural],

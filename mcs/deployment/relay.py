@@ -19,7 +19,8 @@ from mcs.deployment.workloads import (
     build_service_account,
     build_service_monitor_objects,
 )
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, get_dict
+from mcs.kubernetes.objects.alias_services import RELAY_SELECTOR_LABELS
 from mcs.names import ALIAS_PORTS, RELAY_APP, STAND_IN_PORT, format_stand_in_namespace
 from mcs.settings import SOURCE
 
@@ -41,11 +42,14 @@ def build_relay_objects(
         build_stand_in_network_policy(settings),
         build_service(RELAY_APP, namespace, {"stand-ins": (STAND_IN_PORT, STAND_IN_PORT)}),
     ]
+    deployment = build_deployment(RELAY_APP, settings, "relay", environment, None)
+    template = get_dict(get_dict(deployment, "spec"), "template")
+    get_dict(get_dict(template, "metadata"), "labels").update(RELAY_SELECTOR_LABELS)
     return [
         *(for_stand_ins if SOURCE in roles else []),
         build_service_account(namespace, RELAY_APP),
         *build_role_with_binding(RELAY_APP, rules, build_account_subject(RELAY_APP, namespace)),
-        build_deployment(RELAY_APP, settings, "relay", environment, None),
+        deployment,
         build_disruption_budget(RELAY_APP, namespace),
         # The relay itself checks the address of each client, so these ports are open to all.
         build_network_policy(RELAY_APP, settings, STAND_IN_PORT, open_ports=ALIAS_PORTS),

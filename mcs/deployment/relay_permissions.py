@@ -9,11 +9,20 @@ from mcs.deployment.permissions import (
     PermissionScope,
 )
 from mcs.kubernetes.kinds import SERVICE_ACCOUNTS
+from mcs.kubernetes.objects.cilium_policies import CILIUM_ENDPOINTS, CILIUM_POLICY_KINDS
 from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES
 from mcs.settings import RELAY, SOURCE, TARGET
 
 _WATCH: Final = ("list", "watch")
 _READ: Final = ("get", "list", "watch")
+
+CILIUM_PERMISSION: Final = Permission(
+    PermissionScope.CLUSTER,
+    [kind.plural for kind in (CILIUM_ENDPOINTS, *CILIUM_POLICY_KINDS)],
+    _WATCH,
+    "detect Cilium, and honor what its policies allow",
+    group=CILIUM_ENDPOINTS.group,
+)
 
 RELAY_PERMISSIONS: Final = (
     Permission(
@@ -44,6 +53,7 @@ RELAY_PERMISSIONS: Final = (
         "apply NetworkPolicies to connections from and to remote pods",
         group="networking.k8s.io",
     ),
+    CILIUM_PERMISSION,
 )
 
 AGENT_RELAY_PERMISSIONS: Final = (

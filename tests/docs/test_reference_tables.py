@@ -11,6 +11,7 @@ from mcs.commands.relay import relay
 from mcs.commands.scheduler import scheduler
 from mcs.events.decisions import DEFAULT_POLICY, Policy
 from mcs.install.checks.catalogue import ALL_CHECKS
+from mcs.kubernetes.objects.cilium_policies import NETWORK_PLUGIN_ANNOTATION
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, TARGET_LABELS, Keys
 from tests.docs.pages import ROOT, code, read_page, sections, table
 
@@ -85,6 +86,7 @@ def test_every_annotation_and_label_key_that_mcs_uses_is_documented():
     text = read_page("reference/annotations.md")
 
     assert {code(row[0]) for row in table(text)} - {
+        NETWORK_PLUGIN_ANNOTATION,
         f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}",
         f"{SOURCE_LABELS}CLUSTER={NAMESPACE_ENABLED}",
         f"{TARGET_LABELS}CLUSTER",

@@ -6,6 +6,10 @@ image: mcs:0.1.0
 # URLs at which the pods reach the NATS servers.
 nats: tls://nats.mcs-nats:4222
 
+# Secret in the namespace of mcs with the key HTTPS_PROXY, and optionally NO_PROXY, or '' for none.
+# The pods use that proxy if they cannot reach NATS directly.
+proxySecret: ''
+
 # Domain prefix of annotations and labels.
 domain: multicluster.admiralty.io
 
@@ -46,6 +50,9 @@ agent:
   # Share of this cluster's nodes that can be reserved for pods that have waited too long. 0
   # disables reservations in this cluster.
   reservablePercent: 100
+  # Group whose users may run `kubectl mcs` for the pods that they can list. May be repeated.
+  # Default: system:authenticated, which some clusters forbid.
+  queryGroup: []
   # Roles of this cluster. Elected pods are created in a source, and run in a target.
   roles: [source, target]
   # Labels of this cluster, such as {country: de, price: 3}. Pods select clusters by label in the

@@ -672,19 +672,58 @@ spec:
   variables: []
   validations:
   - expression: 'request.namespace == ''{{ .Release.Namespace }}-stand-ins'' ? (request.operation == ''CREATE''
-      ? (object.metadata.?labels[?''{{ .Values.domain }}/stand-in-for''].orValue('''') != '''' && object.spec.?automountServiceAccountToken.orValue(true)
-      == false && object.spec.?securityContext.?runAsNonRoot.orValue(false) == true && !object.spec.?priorityClassName.orValue('''').startsWith(''system-'')
-      && !has(object.spec.volumes) && !has(object.spec.initContainers) && !has(object.spec.nodeName) &&
-      !has(object.spec.hostNetwork) && !has(object.spec.hostPID) && !has(object.spec.hostIPC) && size(object.spec.containers)
-      == 1 && object.spec.containers.all(c, c.?command.orValue([]) == [''python'', ''-I'', ''-m'', ''mcs.stand_in'',
-      ''mcs-relay.{{ .Release.Namespace }}.svc'', ''10200'', ''10199'', ''$(POD_UID)''] && !has(c.args)
-      && !has(c.envFrom) && !has(c.lifecycle) && !has(c.livenessProbe) && !has(c.startupProbe) && c.?env.orValue([]).all(e,
-      !has(e.valueFrom) || has(e.valueFrom.fieldRef)) && c.?readinessProbe.?tcpSocket.hasValue() && !has(c.readinessProbe.tcpSocket.host)
-      && c.?securityContext.?allowPrivilegeEscalation.orValue(true) == false)) : request.operation ==
-      ''DELETE'' || (request.?subResource.orValue('''') == '''' && object.spec == oldObject.spec)) : (request.operation
-      == ''CREATE'' ? object.metadata.?labels[?''{{ .Values.domain }}/proxy-uid''].orValue('''') != ''''
-      && namespaceObject.metadata.?labels[?''multicluster-scheduler''].orValue('''') == ''enabled'' &&
-      request.namespace != ''{{ .Release.Namespace }}'' : oldObject.metadata.?labels[?''{{ .Values.domain }}/proxy-uid''].orValue('''')
+      ? (object.metadata.?labels[?''{{ .Values.domain }}/stand-in-for''].orValue('''') != '''' && dyn(object).?metadata.?labels.orValue({}).all(k,
+      k == ''{{ .Values.domain }}/stand-in-for'' || k + ''='' + object.metadata.labels[k] in [''app.kubernetes.io/name=mcs-stand-in'',
+      ''sidecar.istio.io/inject=false'', ''istio.io/dataplane-mode=none'', ''kuma.io/sidecar-injection=disabled'',
+      ''velero.io/exclude-from-backup=true''] || (dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?''f:metadata''].hasValue()) && !dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?''f:metadata''][?''f:labels''][?''f:'' + k].hasValue()))) && dyn(object).?metadata.?annotations.orValue({}).all(k,
+      k == ''{{ .Values.domain }}/stand-in-route'' || k + ''='' + object.metadata.annotations[k] in [''cluster-autoscaler.kubernetes.io/safe-to-evict=true'',
+      ''linkerd.io/inject=disabled'', ''consul.hashicorp.com/connect-inject=false''] || (dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?''f:metadata''].hasValue()) && !dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?''f:metadata''][?''f:annotations''][?''f:'' + k].hasValue()))) && object.spec.?automountServiceAccountToken.orValue(true)
+      == false && (object.spec.?serviceAccountName.orValue(''default'') == ''default'' || (dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?''f:metadata''].hasValue()) && !dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?''f:spec''][?''f:serviceAccountName''].hasValue()))) && object.spec.?securityContext.?runAsNonRoot.orValue(false)
+      == true && !object.spec.?priorityClassName.orValue('''').startsWith(''system-'') && !has(object.spec.nodeName)
+      && !has(object.spec.hostNetwork) && !has(object.spec.hostPID) && !has(object.spec.hostIPC) && (!has(object.spec.volumes)
+      || (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:metadata''].hasValue())
+      && !dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:spec''][?''f:volumes''].hasValue())))
+      && (!has(object.spec.initContainers) || (dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?''f:metadata''].hasValue()) && !dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?''f:spec''][?''f:initContainers''].hasValue()))) && (!has(object.spec.hostAliases)
+      || (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:metadata''].hasValue())
+      && !dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:spec''][?''f:hostAliases''].hasValue())))
+      && (!has(object.spec.dnsConfig) || (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:metadata''].hasValue())
+      && !dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:spec''][?''f:dnsConfig''].hasValue())))
+      && object.spec.containers.all(c, c.name == ''stand-in'' ? (c.?command.orValue([]) == [''python'',
+      ''-I'', ''-m'', ''mcs.stand_in'', ''mcs-relay.{{ .Release.Namespace }}.svc'', ''10200'', ''10199'',
+      ''$(POD_UID)''] && (!has(c.args) || (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:metadata''].hasValue())
+      && !dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:spec''][?''f:containers''][?''k:{"name":"stand-in"}''][?''f:args''].hasValue())))
+      && (!has(c.envFrom) || (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:metadata''].hasValue())
+      && !dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:spec''][?''f:containers''][?''k:{"name":"stand-in"}''][?''f:envFrom''].hasValue())))
+      && (!has(c.lifecycle) || (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:metadata''].hasValue())
+      && !dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:spec''][?''f:containers''][?''k:{"name":"stand-in"}''][?''f:lifecycle''].hasValue())))
+      && (!has(c.startupProbe) || (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:metadata''].hasValue())
+      && !dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:spec''][?''f:containers''][?''k:{"name":"stand-in"}''][?''f:startupProbe''].hasValue())))
+      && (!has(c.volumeMounts) || (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:metadata''].hasValue())
+      && !dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:spec''][?''f:containers''][?''k:{"name":"stand-in"}''][?''f:volumeMounts''].hasValue())))
+      && (!has(c.volumeDevices) || (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:metadata''].hasValue())
+      && !dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:spec''][?''f:containers''][?''k:{"name":"stand-in"}''][?''f:volumeDevices''].hasValue())))
+      && c.?env.orValue([]).all(e, (e.name == ''POD_UID'' && e.?valueFrom.?fieldRef.?fieldPath.orValue('''')
+      == ''metadata.uid'') || (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:metadata''].hasValue())
+      && e.name.matches(''^[-._a-zA-Z0-9]+$'') && !dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?''f:spec''][?''f:containers''][?''k:{"name":"stand-in"}''][?''f:env''][?''k:{"name":"''
+      + e.name + ''"}''].hasValue()))) && has(c.readinessProbe) && (!has(c.readinessProbe) || (has(c.readinessProbe.tcpSocket)
+      && !has(c.readinessProbe.tcpSocket.host))) && (!has(c.livenessProbe) || (has(c.livenessProbe.tcpSocket)
+      && !has(c.livenessProbe.tcpSocket.host))) && c.?securityContext.?allowPrivilegeEscalation.orValue(true)
+      == false) : (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?''f:metadata''].hasValue())
+      && c.name.matches(''^[-._a-zA-Z0-9]+$'') && !dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?''f:spec''][?''f:containers''][?''k:{"name":"'' + c.name + ''"}''].hasValue())))) :
+      request.operation == ''DELETE'' || (request.?subResource.orValue('''') == '''' && object.spec ==
+      oldObject.spec)) : (request.operation == ''CREATE'' ? object.metadata.?labels[?''{{ .Values.domain }}/proxy-uid''].orValue('''')
+      != '''' && namespaceObject.metadata.?labels[?''multicluster-scheduler''].orValue('''') == ''enabled''
+      && request.namespace != ''{{ .Release.Namespace }}'' : oldObject.metadata.?labels[?''{{ .Values.domain }}/proxy-uid''].orValue('''')
       != '''' || (request.operation == ''UPDATE'' && request.?subResource.orValue('''') == '''' ? (oldObject.spec.?schedulingGates.orValue([]).exists(g,
       g.name == ''multicluster-scheduler/placement'') || oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
       != '''' || oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
@@ -1256,10 +1295,15 @@ spec:
     expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
   variables: []
   validations:
-  - expression: object.spec.containers.all(c, c.image == '{{ .Values.image }}')
-    message: the agent of mcs may create stand-in pods only with the image that the manifests of mcs were
-      generated for. If another tool rewrites image names, pass the rewritten name as --image
+  - expression: object.spec.containers.all(c, c.name != 'stand-in' || c.image == '{{ .Values.image }}' ||
+      params.spec.containers.exists(p, p.name in ['agent', 'relay'] && p.image == c.image))
+    message: the agent of mcs may create stand-in pods only with the image in the manifests of mcs, or
+      with the image that all pods of the agent and the relay run. If another tool rewrites image names,
+      pass the rewritten name as --image
     reason: Forbidden
+  paramKind:
+    apiVersion: v1
+    kind: Pod
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1268,6 +1312,14 @@ metadata:
 spec:
   policyName: mcs-agent-stand-in-image
   validationActions: [Deny]
+  paramRef:
+    namespace: {{ .Release.Namespace | quote }}
+    selector:
+      matchExpressions:
+      - key: app.kubernetes.io/name
+        operator: In
+        values: [mcs-agent, mcs-relay]
+    parameterNotFoundAction: Deny
 {{- end }}
 {{- if has "target" .Values.agent.roles }}
 ---
@@ -1390,15 +1442,29 @@ spec:
       == 'enabled' && object.metadata.labels[?('multicluster-scheduler/created-for')].orValue('') == variables.source
       && object.metadata.labels[?('pod-security.kubernetes.io/enforce')].orValue('') == variables.template.?podSecurity.orValue('baseline')
       && object.metadata.labels[?('kubernetes.io/metadata.name')].orValue('') == variables.name && variables.template.?labels.orValue({}).all(k,
-      object.metadata.labels[?k] == variables.template.?labels.orValue({})[?k]) && size(object.metadata.labels)
-      == 5 + size(variables.template.?labels.orValue({})) && object.metadata.?annotations.orValue({})
-      == variables.template.?annotations.orValue({}) && !has(object.metadata.finalizers) && !has(dyn(object.metadata).ownerReferences))
+      object.metadata.labels[?k] == variables.template.?labels.orValue({})[?k]) && dyn(object).?metadata.?labels.orValue({}).all(k,
+      k == 'multicluster-scheduler' || k == 'from.multicluster-scheduler/' + variables.source || k ==
+      'multicluster-scheduler/created-for' || k == 'pod-security.kubernetes.io/enforce' || k == 'kubernetes.io/metadata.name'
+      || k in variables.template.?labels.orValue({}) || (dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?'f:metadata'].hasValue()) && !dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?'f:metadata'][?'f:labels'][?'f:' + k].hasValue()))) && variables.template.?annotations.orValue({}).all(k,
+      object.metadata.?annotations[?k] == variables.template.?annotations.orValue({})[?k]) && dyn(object).?metadata.?annotations.orValue({}).all(k,
+      k in variables.template.?annotations.orValue({}) || (dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?'f:metadata'].hasValue()) && !dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?'f:metadata'][?'f:annotations'][?'f:' + k].hasValue()))) && (!has(dyn(object).metadata.finalizers)
+      || (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?'f:metadata'].hasValue())
+      && !dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?'f:metadata'][?'f:finalizers'].hasValue())))
+      && (!has(dyn(object).metadata.ownerReferences) || (dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?'f:metadata'].hasValue()) && !dyn(object.metadata).?managedFields.orValue([]).exists(m,
+      m.?fieldsV1[?'f:metadata'][?'f:ownerReferences'].hasValue()))))
     message: the agent of mcs may create a Namespace only as the template in the TenancyPolicy describes
       it
     reason: Forbidden
   - expression: request.kind.kind != 'ResourceQuota' || (object.metadata.name == 'mcs' && !has(dyn(object).spec.scopes)
-      && !has(dyn(object).spec.scopeSelector) && size(dyn(object).spec.?hard.orValue({})) == size(variables.template.?quota.orValue({}))
-      && variables.template.?quota.orValue({}).all(k, quantity(dyn(object).spec.hard[k]).compareTo(quantity(string(variables.template.?quota.orValue({})[k])))
+      && !has(dyn(object).spec.scopeSelector) && dyn(object).?spec.?hard.orValue({}).all(k, k in variables.template.?quota.orValue({})
+      || (dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?'f:metadata'].hasValue())
+      && !dyn(object.metadata).?managedFields.orValue([]).exists(m, m.?fieldsV1[?'f:spec'][?'f:hard'][?'f:'
+      + k].hasValue()))) && variables.template.?quota.orValue({}).all(k, quantity(dyn(object).spec.hard[k]).compareTo(quantity(string(variables.template.?quota.orValue({})[k])))
       == 0))
     message: the agent of mcs may create a ResourceQuota only as the template in the TenancyPolicy describes
       it

@@ -147,6 +147,11 @@ spec:
         - name: MCS_REFUSE_WHILE_AWAY
           value: 'true'
         {{- end }}
+        {{- if .Values.proxySecret }}
+        envFrom:
+        - secretRef:
+            name: {{ .Values.proxySecret | quote }}
+        {{- end }}
         ports:
         - name: metrics
           containerPort: 9090

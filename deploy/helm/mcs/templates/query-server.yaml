@@ -50,6 +50,11 @@ spec:
           value: /etc/mcs/nats
         {{- end }}
         {{- include "mcs.options" (mergeOverwrite (fromJson `{"replicas": 1, "resources": {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"memory": "1Gi"}}, "options": {}}`) (.Values.queryServer | default dict)).options | nindent 8 }}
+        {{- if .Values.proxySecret }}
+        envFrom:
+        - secretRef:
+            name: {{ .Values.proxySecret | quote }}
+        {{- end }}
         ports:
         - name: metrics
           containerPort: 9090

@@ -21,6 +21,9 @@ rules:
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [get, list, watch]
+- apiGroups: [cilium.io]
+  resources: [ciliumendpoints, ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies]
+  verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -132,6 +135,9 @@ rules:
   verbs: [get, list]
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [cilium.io]
+  resources: [ciliumendpoints, ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies]
   verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
@@ -415,9 +421,11 @@ roleRef:
   kind: ClusterRole
   name: mcs-queries
 subjects:
+{{- range .Values.agent.queryGroup | default (list "system:authenticated") }}
 - apiGroup: rbac.authorization.k8s.io
   kind: Group
-  name: system:authenticated
+  name: {{ quote . }}
+{{- end }}
 {{- end }}
 {{- if or (has "source" .Values.agent.roles) (not .Values.agent.foreignCertificate) }}
 ---

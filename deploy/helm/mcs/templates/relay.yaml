@@ -68,6 +68,20 @@ spec:
       labels:
         app.kubernetes.io/name: mcs-relay
         app.kubernetes.io/part-of: mcs
+        mcs/alias-0: 'true'
+        mcs/alias-1: 'true'
+        mcs/alias-2: 'true'
+        mcs/alias-3: 'true'
+        mcs/alias-4: 'true'
+        mcs/alias-5: 'true'
+        mcs/alias-6: 'true'
+        mcs/alias-7: 'true'
+        mcs/alias-8: 'true'
+        mcs/alias-9: 'true'
+        mcs/alias-10: 'true'
+        mcs/alias-11: 'true'
+        mcs/alias-12: 'true'
+        mcs/alias-13: 'true'
     spec:
       serviceAccountName: mcs-relay
       automountServiceAccountToken: true
@@ -105,6 +119,11 @@ spec:
         {{- if not (has "target" .Values.agent.roles) }}
         - name: MCS_SOURCE
           value: 'true'
+        {{- end }}
+        {{- if .Values.proxySecret }}
+        envFrom:
+        - secretRef:
+            name: {{ .Values.proxySecret | quote }}
         {{- end }}
         ports:
         - name: metrics

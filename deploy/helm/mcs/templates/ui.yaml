@@ -67,6 +67,11 @@ spec:
           value: /etc/mcs/nats
         {{- end }}
         {{- include "mcs.options" .Values.ui.options | nindent 8 }}
+        {{- if .Values.proxySecret }}
+        envFrom:
+        - secretRef:
+            name: {{ .Values.proxySecret | quote }}
+        {{- end }}
         ports:
         - name: metrics
           containerPort: 9090

@@ -12,6 +12,67 @@ metadata:
     {{- end }}
 webhooks:
 {{- if has "source" .Values.agent.roles }}
+- name: here.{{ .Values.domain }}
+  clientConfig:
+    service:
+      namespace: {{ .Release.Namespace | quote }}
+      name: mcs-agent
+      port: 443
+      {{- if .Values.agent.foreignCertificate }}
+      path: /mutate
+      {{- end }}
+  namespaceSelector:
+    matchLabels:
+      multicluster-scheduler: enabled
+  objectSelector:
+    matchExpressions:
+    - key: '{{ .Values.domain }}/proxy-uid'
+      operator: DoesNotExist
+  matchPolicy: Equivalent
+  timeoutSeconds: 3
+  failurePolicy: Ignore
+  reinvocationPolicy: IfNeeded
+  sideEffects: None
+  admissionReviewVersions: [v1]
+  rules:
+  - apiGroups: ['']
+    apiVersions: [v1]
+    operations: [CREATE]
+    resources: [pods]
+    scope: Namespaced
+  matchConditions:
+  - name: elected
+    expression: 'request.operation == ''CREATE'' ? (has(object.metadata.annotations) && ''{{ .Values.domain }}/elect''
+      in object.metadata.annotations && !(object.metadata.annotations[''{{ .Values.domain }}/elect''].trim().lowerAscii()
+      in [''0'', ''false'', ''no'', ''off''])) || object.spec.?schedulingGates.orValue([]).exists(g, g.name
+      == ''multicluster-scheduler/placement'') || ((object.spec.?schedulerName.orValue('''') == ''mcs''
+      ? object.spec.?tolerations.orValue([]).exists(t, t.?effect.orValue('''') in ['''', ''NoSchedule'']
+      && (t.?operator.orValue('''') == ''Exists'' ? t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider'']
+      : t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?value.orValue('''') == ''mcs''))
+      : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-''))
+      && object.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
+      == ''NoSchedule''))) : (oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
+      ? (object.metadata.?annotations[?''{{ .Values.domain }}/creator''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator'']
+      || object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''])
+      : (((object.spec.?schedulerName.orValue('''') == ''mcs'' ? object.spec.?tolerations.orValue([]).exists(t,
+      t.?effect.orValue('''') in ['''', ''NoSchedule''] && (t.?operator.orValue('''') == ''Exists'' ?
+      t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider''] : t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?value.orValue('''') == ''mcs'')) : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && object.spec.?tolerations.orValue([]).exists(t,
+      t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule''))) || ((oldObject.spec.?schedulerName.orValue('''')
+      == ''mcs'' ? oldObject.spec.?tolerations.orValue([]).exists(t, t.?effect.orValue('''') in ['''',
+      ''NoSchedule''] && (t.?operator.orValue('''') == ''Exists'' ? t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider'']
+      : t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?value.orValue('''') == ''mcs''))
+      : (oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-''))
+      && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
+      == ''NoSchedule'')) || ((oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
+      == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
+      == oldObject.metadata.uid + ''.waiting''))) && (object.spec != oldObject.spec || object.metadata.?annotations[?''{{ .Values.domain }}/creator'']
+      != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator''] || object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups'']
+      != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator-groups'']))'
 - name: proxypod.{{ .Values.domain }}
   clientConfig:
     service:
@@ -96,60 +157,6 @@ webhooks:
       + e.key + ''='') && (e.operator != ''NotIn'' || e.?values.orValue([]).exists(v, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
       + e.key + ''='' + v + '','')))))) && !object.metadata.?annotations[?''{{ .Values.domain }}/group-size''].hasValue())'
   {{- end }}
-{{- end }}
-{{- if and (has "source" .Values.agent.roles) (has "target" .Values.agent.roles) (not .Values.agent.refuseWhileAway) }}
-- name: here.{{ .Values.domain }}
-  clientConfig:
-    service:
-      namespace: {{ .Release.Namespace | quote }}
-      name: mcs-agent
-      port: 443
-      {{- if .Values.agent.foreignCertificate }}
-      path: /mutate
-      {{- end }}
-  namespaceSelector:
-    matchLabels:
-      multicluster-scheduler: enabled
-  objectSelector:
-    matchExpressions:
-    - key: '{{ .Values.domain }}/proxy-uid'
-      operator: DoesNotExist
-  matchPolicy: Equivalent
-  timeoutSeconds: 3
-  failurePolicy: Ignore
-  reinvocationPolicy: IfNeeded
-  sideEffects: None
-  admissionReviewVersions: [v1]
-  rules:
-  - apiGroups: ['']
-    apiVersions: [v1]
-    operations: [CREATE]
-    resources: [pods]
-    scope: Namespaced
-  matchConditions:
-  - name: may-run-here
-    expression: 'has(object.metadata.annotations) && ''{{ .Values.domain }}/elect'' in object.metadata.annotations
-      && !(object.metadata.annotations[''{{ .Values.domain }}/elect''].trim().lowerAscii() in [''0'', ''false'',
-      ''no'', ''off'']) && object.metadata.?annotations[?''{{ .Values.domain }}/clustername''].orValue('''').trim()
-      in ['''', ''{{ .Values.agent.cluster }}''] && !((object.spec.?schedulerName.orValue('''') == ''mcs''
-      ? object.spec.?tolerations.orValue([]).exists(t, t.?effect.orValue('''') in ['''', ''NoSchedule'']
-      && (t.?operator.orValue('''') == ''Exists'' ? t.?key.orValue('''') in ['''', ''virtual-kubelet.io/provider'']
-      : t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?value.orValue('''') == ''mcs''))
-      : (object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-''))
-      && object.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
-      && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
-      == ''NoSchedule''))) && !(object.spec.?topologySpreadConstraints.orValue([]).exists(t, t.whenUnsatisfiable
-      != ''ScheduleAnyway'' && '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
-      + t.topologyKey + ''='')) || (object.spec.?affinity.?podAffinity.?requiredDuringSchedulingIgnoredDuringExecution.orValue([])
-      + object.spec.?affinity.?podAntiAffinity.?requiredDuringSchedulingIgnoredDuringExecution.orValue([])).exists(t,
-      '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('','' + t.topologyKey + ''=''))
-      || object.spec.?nodeSelector.orValue({}).exists(k, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
-      + k + ''='')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
-      t.?matchExpressions.orValue([]).exists(e, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
-      + e.key + ''='') && (e.operator != ''NotIn'' || e.?values.orValue([]).exists(v, '',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},''.contains('',''
-      + e.key + ''='' + v + '','')))))) && !object.metadata.?annotations[?''{{ .Values.domain }}/group-size''].hasValue()'
-{{- end }}
-{{- if has "source" .Values.agent.roles }}
 - name: children.{{ .Values.domain }}
   clientConfig:
     service:
