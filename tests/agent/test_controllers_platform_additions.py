@@ -66,7 +66,8 @@ class PlatformFederation(test_controllers.Federation):
     async def list_writes_at_rest(self, after_s):
         await asyncio.sleep(after_s)
         self.writes.clear()
-        await asyncio.sleep(45)
+        # The slowest loop is the search for unused copies, which runs every five minutes.
+        await asyncio.sleep(320)
         return {key: count for key, count in self.writes.items() if key[:2] != ("patch", "Lease")}
 
 
@@ -118,6 +119,8 @@ async def test_no_repair_loop_fights_the_additions_of_a_platform(monkeypatch):
 
         assert await world.list_writes_at_rest(20) == {}
 
-        # The platform's finalizers keep every object that mcs deletes.
+        # The platform's finalizers keep every object that mcs deletes, except for the delegate.
+        released = {"metadata": {"finalizers": None}}
+        await world.target.patch(PODS, test_controllers.DELEGATE, released, namespace="default")
         await world.source.delete(PODS, "a", namespace="default")
         assert await world.list_writes_at_rest(200) == {}
