@@ -55,6 +55,7 @@ class WebhookFacts(msgspec.Struct, frozen=True, kw_only=True):
         service: The Service through which the API server calls the webhooks, if any.
         endpoints: The number of ready endpoints of that Service.
         lacks_query_secret: Whether the webhook for queries is registered without a valid secret.
+        exposes_secret: Whether the secret path is also used by a webhook whose errors show it.
     """
 
     differs: bool = False
@@ -63,6 +64,7 @@ class WebhookFacts(msgspec.Struct, frozen=True, kw_only=True):
     service: str = ""
     endpoints: int = 0
     lacks_query_secret: bool = False
+    exposes_secret: bool = False
 
 
 class PodRejection(msgspec.Struct, frozen=True):

@@ -9,6 +9,7 @@ import msgspec
 
 from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.kubernetes.kinds import Kind, Metadata, Object
+from mcs.kubernetes.objects.cilium_policies import NETWORK_PLUGIN_ANNOTATION
 from mcs.kubernetes.platforms import Platform
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
 
@@ -32,7 +33,6 @@ class PlatformFacts(msgspec.Struct, frozen=True, kw_only=True):
         roles: The roles of the cluster, including `RELAY` if the cluster has a relay.
         namespace: The namespace in which mcs is installed.
         namespaces: The metadata of all namespaces, by name.
-        constraints: The Gatekeeper constraints that can affect mcs, by the name of their rule.
         pod_identity_accounts: The ServiceAccounts whose pods get a token of EKS Pod Identity.
         unread: The errors of the requests that failed. The affected fields are empty.
     """
@@ -51,9 +51,15 @@ class PlatformFacts(msgspec.Struct, frozen=True, kw_only=True):
     target_group_bindings: Sequence[UntypedObject] = ()
     cilium_settings: Sequence[UntypedObject] = ()
     cilium_policies: Sequence[Object] = ()
-    constraints: Mapping[str, Sequence[UntypedObject]] = {}
+    node_edit_constraints: Sequence[UntypedObject] = ()
     pod_identity_accounts: Sequence[Object] = ()
     unread: Sequence[str] = ()
+
+    @property
+    def network_plugin(self) -> str:
+        """The network plugin that an annotation on the namespace of mcs names, or ""."""
+        annotations = self.namespaces.get(self.namespace, Metadata()).annotations or {}
+        return annotations.get(NETWORK_PLUGIN_ANNOTATION, "").lower()
 
     def get_namespace_labels(self, name: str) -> Mapping[str, str]:
         """Return the labels of a namespace, which are empty if the namespace is unknown."""

@@ -7,19 +7,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from fnmatch import fnmatchcase
 from typing import Final
 
-from mcs.install.checks.platform_facts import PlatformFacts, UntypedObject
+from mcs.install.checks.platform_facts import PlatformFacts
 from mcs.kubernetes.consent import list_targets_of_accounts
 from mcs.kubernetes.kinds import Object
 from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT
 from mcs.kubernetes.platforms import Platform
 from mcs.settings import RELAY, SOURCE, TARGET
-
-NODE_EDITS: Final = "restrictednodeedits"
-UNIQUE_SELECTORS: Final = "uniqueserviceselector"
-"""The end of the constraint's kind, in Gatekeeper's library and in Azure Policy."""
 
 _TOPOLOGY_ANNOTATIONS: Final = (
     "service.kubernetes.io/topology-mode",
@@ -36,22 +31,8 @@ def find_autopilot_nodes(facts: PlatformFacts) -> Iterator[str]:
 
 def find_node_edit_constraints(facts: PlatformFacts) -> Iterator[str]:
     """Yield the constraints with which AKS forbids changes to nodes."""
-    return map(_format_name, _list_enforced_constraints(facts, NODE_EDITS))
-
-
-def find_unique_selector_constraints(facts: PlatformFacts) -> Iterator[str]:
-    """Yield the constraints that forbid equal Service selectors in the namespace of mcs.
-
-    A dry run can miss these constraints, because they admit the first alias Service.
-    """
-
-    def includes_mcs(patterns: Iterable[str]) -> bool:
-        return any(fnmatchcase(facts.namespace, pattern) for pattern in patterns)
-
-    for constraint in _list_enforced_constraints(facts, UNIQUE_SELECTORS):
-        scope = constraint.spec.get("match") or {}
-        is_excluded = includes_mcs(scope.get("excludedNamespaces") or ())
-        if includes_mcs(scope.get("namespaces") or ["*"]) and not is_excluded:
+    for constraint in facts.node_edit_constraints:
+        if constraint.spec.get("enforcementAction", "deny") == "deny":
             yield _format_name(constraint)
 
 
@@ -152,10 +133,22 @@ def find_cilium_identity_labels(facts: PlatformFacts) -> Iterator[str]:
 
 
 def find_cilium_policies(facts: PlatformFacts) -> Iterator[str]:
-    """Yield Cilium's cluster-wide policies, and its policies in enabled namespaces."""
+    """Yield Cilium's policies for enabled namespaces that have no default-deny NetworkPolicy."""
+    exposed = {*facts.list_enabled_namespaces()} - {
+        each.metadata.namespace
+        for each in facts.network_policies
+        if not each.spec.get("podSelector")
+    }
     for policy in facts.cilium_policies:
-        if not policy.metadata.namespace or facts.is_enabled(policy.metadata.namespace):
+        namespace = policy.metadata.namespace
+        if namespace in exposed or (exposed and not namespace):
             yield _format_name(policy)
+
+
+def find_unknown_network_plugin(facts: PlatformFacts) -> Iterator[str]:
+    """Yield the value of the annotation that overrides the detection of Cilium, if invalid."""
+    if facts.network_plugin not in {"", "cilium", "other"}:
+        yield facts.network_plugin
 
 
 def find_service_quotas(facts: PlatformFacts) -> Iterator[str]:
@@ -165,11 +158,6 @@ def find_service_quotas(facts: PlatformFacts) -> Iterator[str]:
         counts_services = {"services", "count/services"} & {*(quota.spec.get("hard") or ())}
         if counts_services and (namespace == facts.namespace or facts.is_enabled(namespace)):
             yield _format_name(quota)
-
-
-def _list_enforced_constraints(facts: PlatformFacts, rule: str) -> list[UntypedObject]:
-    constraints = facts.constraints.get(rule, ())
-    return [each for each in constraints if each.spec.get("enforcementAction", "deny") == "deny"]
 
 
 def _list_metrics_servers(facts: PlatformFacts) -> Iterator[tuple[str, str]]:

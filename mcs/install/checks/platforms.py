@@ -13,6 +13,7 @@ from mcs.install.checks.agent import NEEDS_INSTALLATION
 from mcs.install.checks.check import HealthCheckDefinition, HealthProblem, format_short_list
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.platform_facts import PlatformFacts
+from mcs.kubernetes.objects.cilium_policies import NETWORK_PLUGIN_ANNOTATION
 from mcs.settings import RELAY, SOURCE, TARGET
 
 
@@ -49,15 +50,6 @@ PLATFORM_RULES: Final = (
         signs.find_node_edit_constraints,
         "constraint {found} forbids changes to nodes, which can block the virtual nodes of mcs",
         "set Deployment Safeguards to the level Warn, or install mcs with --target-only",
-    ),
-    PlatformRule(
-        "AKS Automatic or Gatekeeper",
-        (TARGET, RELAY),
-        signs.find_unique_selector_constraints,
-        "constraint {found} rejects alias Services, which all select the relay, so remote pods "
-        "cannot reach the Services of their source",
-        "exclude the namespace {facts.namespace} from the constraint (on AKS, use "
-        "`az aks safeguards update` with --excluded-ns)",
     ),
     PlatformRule(
         "OpenShift",
@@ -153,8 +145,15 @@ PLATFORM_RULES: Final = (
         "Cilium",
         (SOURCE, RELAY),
         signs.find_cilium_policies,
-        "the relay does not apply Cilium's policy {found} to the connections of remote pods",
-        "repeat the rules for remote pods in standard NetworkPolicies",
+        "policy {found} does not isolate remote pods, because only NetworkPolicies can do that",
+        "add a default-deny NetworkPolicy to each namespace that relies on Cilium's policies",
+    ),
+    PlatformRule(
+        "Cilium",
+        (),
+        signs.find_unknown_network_plugin,
+        f"mcs ignores the value `{{found}}` of the annotation {NETWORK_PLUGIN_ANNOTATION}",
+        "set that annotation of the namespace {facts.namespace} to `cilium` or `other`",
     ),
     PlatformRule(
         "Service quota",

@@ -92,6 +92,15 @@ def _check_query_secret(facts: ClusterFacts) -> Iterator[HealthProblem]:
         )
 
 
+def _check_path_secret(facts: ClusterFacts) -> Iterator[HealthProblem]:
+    if facts.webhook is not None and facts.webhook.exposes_secret:
+        yield HealthProblem(
+            "the webhooks share one token in their paths, and the API server shows it in errors",
+            "give the mandatory webhooks their own token (see docs/administration/certificates.md)",
+            warning=True,
+        )
+
+
 def _format_renew_command(facts: ClusterFacts) -> str:
     return format_kubectl_for_mcs_namespace(
         facts, "rollout", "restart", "deployment/mcs-cert-controller"
@@ -139,5 +148,11 @@ WEBHOOK_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
         "the webhook for queries has a secret path",
         _check_query_secret,
         (*_NEEDS_WORKING_WEBHOOK, "election"),
+    ),
+    HealthCheckDefinition(
+        "webhook-secret",
+        "errors do not reveal the webhook's secret path",
+        _check_path_secret,
+        _NEEDS_RUNNING_AGENT,
     ),
 )

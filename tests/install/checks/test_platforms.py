@@ -15,6 +15,7 @@ from mcs.install.checks.platforms import PLATFORM_CHECKS, PLATFORM_RULES, find_p
 from mcs.install.checks.relay_access import DELEGATE_ACCESS_CHECK
 from mcs.install.checks.report import MAX_PROBLEMS, format_check_report
 from mcs.kubernetes.kinds import NAMESPACES, Kind, MetadataOnlyObject
+from mcs.kubernetes.objects.cilium_policies import NETWORK_PLUGIN_ANNOTATION
 from mcs.kubernetes.platforms import OPENSHIFT_UID_RANGE
 from mcs.names import OPEN_NAMESPACE
 from mcs.settings import RELAY, SOURCE, TARGET
@@ -112,10 +113,11 @@ GKE_NODE = build("Node", "gke-a", labels={"iam.gke.io/gke-metadata-server-enable
 LENT = label({"to.multicluster-scheduler/c2": "all"})
 CILIUM_POLICY = custom("ciliumnetworkpolicies.cilium.io", "v2", "ml/db")
 GLOBAL_POLICY = custom("ciliumclusterwidenetworkpolicies.cilium.io", "v2", "all")
+TYPO = build("Namespace", "mcs-system", annotations={NETWORK_PLUGIN_ANNOTATION: "cillium"})
 CONFLICTS = {
+    "the value `cillium`": (TYPO, PLAIN, []),
     "GKE Autopilot": (build("Node", "gk3-a"), GKE, [SOURCE]),
     "forbids changes to nodes": (constraint("restrictednodeedits"), PLAIN, [SOURCE]),
-    "rejects alias Services": (constraint("uniqueserviceselector"), PLAIN, [TARGET, RELAY]),
     "default/web gets no topology hints": (OPENSHIFT + HINTED, PLAIN, [SOURCE]),
     "ignores the address": (metrics_server(STATUS_PORT, ONLY_IP), RKE2, [SOURCE]),
     "ignores the ports": (metrics_server("--kubelet-port=10255"), PLAIN, [SOURCE]),
@@ -163,11 +165,10 @@ async def test_every_rule_has_a_test_case():
         (metrics_server(), PLAIN),
         (GKE_NODE, GKE),
         (LENT, GKE),
+        (CILIUM_POLICY + GLOBAL_POLICY + network_policy("deny", podSelector={}), PLAIN),
         (HINTED, PLAIN),
         (OPENSHIFT, PLAIN),
         (constraint("restrictednodeedits", enforcementAction="warn"), PLAIN),
-        (constraint("uniqueserviceselector", match={"excludedNamespaces": ["mcs-*"]}), PLAIN),
-        (constraint("uniqueserviceselector", match={"namespaces": ["shop"]}), PLAIN),
         (metrics_server(STATUS_PORT, ONLY_IP), PLAIN),
         (metrics_server(STATUS_PORT, f"{ONLY_IP},Hostname"), RKE2),
         (label({"istio-injection": "enabled"}, "default"), PLAIN),

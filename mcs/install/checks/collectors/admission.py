@@ -15,7 +15,9 @@ from mcs.install.checks.cluster_facts import PodRejection, WebhookFacts
 from mcs.kubernetes.admission.registration import (
     QUERIES_WEBHOOK,
     WEBHOOK,
+    find_exposed_path_token,
     find_query_path_secret,
+    find_webhook_path_secret,
 )
 from mcs.kubernetes.drift import build_drift_patch
 from mcs.kubernetes.json_data import Json, get_dict
@@ -85,12 +87,14 @@ async def read_webhook_facts(
     bundles = [_decode_base64(each.get("caBundle")) for each in clients]
     ca = data.get(CA, b"")
     has_queries = any(str(each.get("name")).startswith(f"{QUERIES_WEBHOOK}.") for each in hooks)
+    secret = find_webhook_path_secret(configuration)
     return WebhookFacts(
         differs=build_drift_patch(_get_expected_rules(expected_objects), configuration) is not None,
         trusted=all(bundle and ca in bundle for bundle in bundles),
         days_until_expiry=days_until_expiry(data[CERTIFICATE]) if data.get(CERTIFICATE) else None,
         service=service.get("name", ""),
         endpoints=endpoints,
+        exposes_secret=bool(secret) and secret == find_exposed_path_token(configuration),
         lacks_query_secret=has_queries and not find_query_path_secret(configuration),
     )
 

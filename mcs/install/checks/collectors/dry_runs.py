@@ -21,7 +21,7 @@ from mcs.install.checks.platform_facts import PlatformFacts
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import NODES, PODS, SERVICES
 from mcs.kubernetes.nodes.virtual_nodes import build_node_manifest
-from mcs.kubernetes.objects.alias_services import build_alias_manifest
+from mcs.kubernetes.objects.alias_services import build_alias_manifest, choose_selector_labels
 from mcs.kubernetes.objects.open_services import ServiceName
 from mcs.kubernetes.pods.delegate import build_delegate_manifest
 from mcs.kubernetes.pods.stand_ins import StandInRoute, build_stand_in_manifest
@@ -51,9 +51,11 @@ async def find_refused_agent_objects(
                 request = dry_run_test_pod(agent, PODS, name, partial(convert, name))
                 requests[f"delegates in namespace {name}"] = request
     if {TARGET, RELAY} <= {*platform.roles}:
-        original, selector = ServiceName(_NAME, _NAME), build_app_labels(RELAY_APP)
+        # This is the selector that the agent uses if a policy refuses duplicate selectors.
+        ports = {443: ALIAS_PORTS[-1]}
+        selector = build_app_labels(RELAY_APP) | choose_selector_labels(ports)
         alias = build_alias_manifest(
-            _NAME, original, {443: ALIAS_PORTS[0]}, selector, platform.keys
+            _NAME, ServiceName(_NAME, _NAME), ports, selector, platform.keys
         )
         requests[f"alias Services in namespace {platform.namespace}"] = agent.create(
             SERVICES, alias, namespace=platform.namespace, dry_run=True

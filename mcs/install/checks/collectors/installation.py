@@ -8,6 +8,7 @@ from typing import Final, cast
 
 from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.permissions import AGENT_APP
+from mcs.deployment.placement_queries import is_query_binding
 from mcs.errors import NotFound
 from mcs.install.checks.cluster_facts import InstalledDeployment, ObjectDifference
 from mcs.kubernetes.drift import build_drift_patch
@@ -29,6 +30,8 @@ async def find_missing_or_modified_objects(
 ) -> tuple[ObjectDifference, ...]:
     """Compare `expected_objects` with the cluster, and return missing or changed objects."""
     compared = [each for each in expected_objects if str(each["kind"]).endswith(_COMPARED_KINDS)]
+    # Administrators may remove the binding for queries, or give it other groups.
+    compared = [each for each in compared if not is_query_binding(each)]
     results = await asyncio.gather(*(_compare_object(cluster, each) for each in compared))
     return tuple(each for each in results if each is not None)
 

@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from mcs.errors import ClusterError, NotFound
 from mcs.install.checks.collectors.admission import dry_run_test_pod
 from mcs.install.checks.platform_facts import PlatformFacts, UntypedObject, define_untyped_kind
-from mcs.install.checks.platform_signs import NODE_EDITS, UNIQUE_SELECTORS
 from mcs.kubernetes import kinds
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import Kind, Metadata, MetadataOnlyObject, Object
@@ -86,6 +85,9 @@ async def collect_platform_facts(
         "network_policies": reader.list(define_untyped_kind(kinds.NETWORK_POLICIES)),
         "system_deployments": reader.list(define_untyped_kind(DEPLOYMENTS), namespace=_SYSTEM),
         "target_group_bindings": reader.list_custom("targetgroupbindings.elbv2.k8s.aws", "v1beta1"),
+        "node_edit_constraints": reader.list_custom(
+            "restrictednodeedits.constraints.gatekeeper.sh", "v1beta1"
+        ),
         "cilium_policies": reader.list_custom("networkpolicies.cilium.io", "v2"),
         "cilium_settings": reader.list(
             define_untyped_kind(kinds.CONFIG_MAPS),
@@ -100,10 +102,6 @@ async def collect_platform_facts(
             version, labels=system.labels or {}, annotations=system.annotations or {}
         ),
         namespaces=namespaces,
-        constraints={
-            rule: await reader.list_custom(f"{rule}.constraints.gatekeeper.sh", "v1beta1")
-            for rule in (NODE_EDITS, UNIQUE_SELECTORS)
-        },
         unread=reader.errors,
         **objects,
     )

@@ -11,6 +11,7 @@ from mcs.install.checks.collectors.cluster import collect_cluster_facts
 from mcs.install.checks.collectors.preflight import SELF_SUBJECT_REVIEWS
 from mcs.kubernetes.kinds import WEBHOOKS
 from mcs.testing.api_server.cluster import MemoryCluster
+from tests.install.checks.test_agent import joined, problems
 from tests.log_builder import World, node
 
 SETTINGS = DeploymentSettings(image="", namespace="mcs-system", nats="")
@@ -57,13 +58,30 @@ async def test_a_webhook_configuration_is_reported_if_mcs_could_not_have_generat
     assert facts.webhook.differs is differs
 
 
-@pytest.mark.parametrize("own_certificate", [True, False])
-async def test_an_unchanged_installation_has_no_differences(own_certificate):
+@pytest.mark.parametrize("options", [{}, {"own_certificate": False}, {"query_groups": ["ml"]}])
+async def test_an_unchanged_installation_has_no_differences(options):
     cluster = Cluster("c1", StillClock())
-    for each in build_agent_objects(SETTINGS, cluster="c1", own_certificate=own_certificate):
+    for each in build_agent_objects(SETTINGS, cluster="c1", **options):
         namespace = each["metadata"].get("namespace", "")
         await cluster.create(get_kind_of_manifest(each), each, namespace=namespace)
 
     facts = await collect_cluster_facts(cluster, StillClock(), lambda _: 9.0, ClusterFacts())
 
     assert (facts.error, facts.differences) == ("", ())
+
+
+@pytest.mark.parametrize(
+    ("optional", "mandatory", "warns"), [("/a", "/a", True), ("/a", "/b", False), ("", "", False)]
+)
+async def test_only_a_token_that_all_webhooks_share_is_reported(optional, mandatory, warns):
+    cluster = Cluster("c1", StillClock())
+    made = build_agent_objects(SETTINGS, cluster="c1")
+    (hooks,) = (each for each in made if each["kind"] == WEBHOOKS.name)
+    for hook in hooks["webhooks"]:
+        token = mandatory if hook["failurePolicy"] == "Fail" else optional
+        hook["clientConfig"]["service"]["path"] = f"/mutate{token}"
+    await cluster.create(WEBHOOKS, hooks)
+
+    facts = await collect_cluster_facts(cluster, StillClock(), lambda _: 9.0, ClusterFacts())
+
+    assert ("webhook-secret" in problems(joined(), webhook=facts.webhook)) is warns
