@@ -32,6 +32,7 @@ pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 REGISTRATION = "/apis/admissionregistration.k8s.io/v1"
 WEBHOOK = f"{REGISTRATION}/mutatingwebhookconfigurations/mcs-elected-pods"
 LEASE = "/apis/coordination.k8s.io/v1/namespaces/mcs-system/leases/mcs-agent"
+REQUESTS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="")
 ENABLED = {NAMESPACE_LABEL: "enabled"}
 SOON_S = 60.0
@@ -46,6 +47,10 @@ def federation():
         await made.start()
         for plane in made.planes.values():
             await plane.add_nodes(1)
+            # mcs does not approve the request of an agent that runs outside a pod.
+            await plane.api.wait(REQUESTS, lambda found: found["items"])
+            for request in (await plane.api.get(REQUESTS))["items"]:
+                await plane.kubectl("certificate", "approve", request["metadata"]["name"])
         for controller in made.cert_controllers.values():
             controller.kill()
 
@@ -272,7 +277,7 @@ async def test_mcs_check_reports_an_unresponsive_webhook(federation, closed_port
 
 @contextlib.asynccontextmanager
 async def frozen_nodes(plane):
-    """Prevent the agent from repairing its virtual nodes."""
+    """Prevent the agent from repairing the virtual node of c2."""
     policy = {
         "apiVersion": "admissionregistration.k8s.io/v1",
         "kind": "ValidatingAdmissionPolicy",
@@ -288,6 +293,7 @@ async def frozen_nodes(plane):
                     }
                 ]
             },
+            "matchConditions": [{"name": "c2", "expression": "object.metadata.name == 'mcs-c2'"}],
             "validations": [{"expression": "!request.userInfo.username.endsWith('mcs-agent')"}],
         },
     }
