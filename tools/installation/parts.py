@@ -166,6 +166,10 @@ PARTS = {
         packages={"metrics-server": "sigs.k8s.io/metrics-server/cmd/metrics-server"},
         stamps=("k8s.io/client-go/pkg/version.gitVersion={version}",),
     ),
+    "kube-router": Part(
+        module="github.com/cloudnativelabs/kube-router/v2",
+        packages={"kube-router": "github.com/cloudnativelabs/kube-router/v2/cmd/kube-router"},
+    ),
     "krew": Part(module="sigs.k8s.io/krew", packages={"krew": "sigs.k8s.io/krew/cmd/krew"}),
     "kueue": Part(
         module="sigs.k8s.io/kueue",
@@ -199,7 +203,7 @@ PARTS = {
 
 # These third-party controllers are slow to compile, so `main` builds them only if they are named.
 CONTROLLERS = ("kueue", "karpenter", "tekton", "jobset", "lws", "kuberay", "trainer")
-_ONLY_IF_NAMED = (*CONTROLLERS, "conformance", "metrics-server")
+_ONLY_IF_NAMED = (*CONTROLLERS, "conformance", "metrics-server", "kube-router")
 
 
 class BuildFailed(RuntimeError):
