@@ -63,6 +63,7 @@ nav:
       - installation/manifests.md
       - installation/gitops.md
       - installation/nats.md
+      - installation/proxies.md
       - installation/clouds.md
       - installation/high-availability.md
       - installation/upgrade.md
@@ -157,6 +158,7 @@ nav:
       - contributing/README.md
       - contributing/architecture.md
       - contributing/tests.md
+      - contributing/test-clusters.md
       - contributing/simulator.md
       - contributing/security-tests.md
       - contributing/benchmarks.md

@@ -41,7 +41,7 @@ CHANGES_PER_S = 100
 CHANGES_PER_POD = 5
 SETTLE_S = 10.0
 # Long Leases keep the renewals of thousands of nodes from overloading the host.
-_LONG_LEASES = Options(node_lease_s=1200, node_monitor_grace_period_s=3600)
+_LONG_LEASES = Options(node_lease_s=1200, node_monitor_grace_period_s=3600, platform="bare")
 _CAPACITY = subjects.observation("c1", subjects.CAPACITY)
 
 

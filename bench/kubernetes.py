@@ -38,6 +38,7 @@ from bench.report import Report, parse_arguments, percentile
 from bench.stages import PlacementTrace, report_stages
 from mcs.demo.scenarios import build_scenarios, compute_shortest_duration_s
 from mcs.names import Keys
+from tools.cluster.commands import BARE
 from tools.cluster.kubelet import NodeOptions, install
 from tools.demo.argo_example import ArgoExample
 from tools.federation import Federation
@@ -136,7 +137,7 @@ async def main() -> None:
 
 async def _run_pod_cases(report: Report, cases: list[str], *, short: bool) -> None:
     """Run the cases that create pods themselves, on one pair of control planes."""
-    async with _start_benchmark(Federation("c1", "c2"), report, short=short) as bench:
+    async with _start_benchmark(Federation("c1", "c2", options=BARE), report, short=short) as bench:
         for plane in bench.federation.planes.values():
             await plane.add_nodes(10, cpu="32", memory="128Gi", pods=250)
         await asyncio.sleep(PAUSE_S)
@@ -152,7 +153,7 @@ async def _run_pod_cases(report: Report, cases: list[str], *, short: bool) -> No
 async def _run_container_case(report: Report, *, short: bool) -> None:
     """Measure bursts of local pods on a real kubelet."""
     install()
-    federation = Federation("c1", node=NodeOptions())
+    federation = Federation("c1", options=BARE, node=NodeOptions())
     async with _start_benchmark(federation, report, short=short) as bench:
         await measure_container_bursts(bench)
 

@@ -20,6 +20,7 @@ from typing import Any
 
 from bench.report import Report, median, parse_arguments
 from mcs.names import EXEC_ROLE, Keys
+from tools.cluster.commands import BARE
 from tools.cluster.controlplane import ControlPlane
 from tools.federation import Federation
 from tools.polling import eventually
@@ -137,7 +138,7 @@ async def measure(report: Report, federation: Federation, rounds: int) -> None:
 
 
 async def _start_and_measure(report: Report, rounds: int) -> None:
-    async with Federation("source", "target", relays=True) as federation:
+    async with Federation("source", "target", options=BARE, relays=True) as federation:
         await measure(report, federation, rounds)
 
 

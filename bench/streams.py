@@ -14,6 +14,7 @@ import time
 from typing import Final
 
 from bench.report import Report, parse_arguments, percentile
+from tools.cluster.commands import BARE
 from tools.cluster.kubelet import NodeOptions, install
 from tools.federation import Federation
 from tools.installation import parts
@@ -103,7 +104,9 @@ async def main() -> None:
     install()
     report = Report("streams")
     roles = {"source": "--source", "target": "--target"}
-    async with Federation("source", "target", roles=roles, node=NodeOptions()) as federation:
+    async with Federation(
+        "source", "target", options=BARE, roles=roles, node=NodeOptions()
+    ) as federation:
         await measure(federation, report, short=options.short)
     report.show()
 

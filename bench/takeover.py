@@ -21,6 +21,7 @@ from mcs.events import codec
 from mcs.events.decisions import PodPlaced, SchedulerClaimed
 from mcs.ports import Stream
 from mcs.settings import SchedulerSettings
+from tools.cluster.commands import BARE
 from tools.federation import Federation
 from tools.process.processes import Process
 
@@ -119,7 +120,7 @@ async def main() -> None:
     options = parse_arguments(__doc__, rounds=20)
     rounds = 10 if options.short else options.rounds
     sync = {"jetstream": {"sync_interval": "always"}}
-    async with Federation("c1", "c2", nats=sync) as federation:
+    async with Federation("c1", "c2", options=BARE, nats=sync) as federation:
         for plane in federation.planes.values():
             await plane.add_nodes(2)
         await federation.add_scheduler()

@@ -13,8 +13,7 @@ With `node=NodeOptions()`, each cluster runs in its own Linux namespaces (a `Mac
 kubelet and real containers. The agent shares the network of that machine, so
 `planes["c1"].machine.cut()` partitions both the cluster and its agent from NATS.
 
-With `relays=True`, each cluster also runs kube-proxy, CoreDNS and a relay, and no packet can travel
-from one cluster to another.
+With `relays=True`, each cluster also runs kube-proxy, CoreDNS and a relay.
 """
 
 import asyncio
@@ -117,7 +116,9 @@ class Federation(ManagedResource):
         if relays:
             options = (options or Options()).with_own_endpoints()
             node = self._add_stand_in_image(node or NodeOptions())
-        self.planes = {name: ControlPlane(name, options, node) for name in clusters}
+        self.planes = {
+            name: ControlPlane(name, options, node, index) for index, name in enumerate(clusters)
+        }
         machines = [plane.machine.host for plane in self.planes.values() if plane.machine]
         self.members = FederationCredentials(
             self.folder / "members", clusters, ["127.0.0.1", *machines]
@@ -358,7 +359,6 @@ class Federation(ManagedResource):
     async def _add_relay(self, name: str) -> None:
         plane = self.planes[name]
         assert plane.machine is not None
-        plane.machine.refuse_forwarding()
         flags = ["--cluster", name, "--kubeconfig", str(await plane.kubeconfig_for(_RELAY_ACCOUNT))]
         flags += [self._roles[name]] if name in self._roles else []
         self.relays[name] = self._process(f"relay-{name}", ["relay"], flags, plane.machine)

@@ -102,6 +102,7 @@ async def test_kubectl_wait_has_the_same_result_for_a_remote_pod(federation, run
     assert ended[0] == ended[1]
 
 
+@pytest.mark.soak
 @pytest.mark.needs("coredns")
 async def test_remote_pods_of_a_job_reach_each_other_through_a_service(federation):
     """The Service is created in the Job's source cluster, after the Job's pods."""

@@ -15,7 +15,7 @@ import pytest
 from mcs.names import TARGET_LABELS, Keys
 from tests.containers.python import with_python
 from tools.cluster.api import ApiError
-from tools.cluster.controlplane import KubectlFailed
+from tools.cluster.controlplane import KubectlFailed, Options
 from tools.federation import Federation, keep_stopped
 from tools.installation import postgresql
 from tools.polling import eventually
@@ -23,7 +23,7 @@ from tools.polling import eventually
 pytestmark = [
     pytest.mark.kubernetes,
     pytest.mark.soak,
-    pytest.mark.needs("containerd", "coredns", "postgresql"),
+    pytest.mark.needs("containerd", "coredns", "kube-router", "postgresql"),
 ]
 
 KEYS = Keys()
@@ -82,7 +82,10 @@ async def wait_until_ready(plane, name):
 
 @pytest.fixture(scope="module")
 def federation():
-    made = Federation("c1", "c2", roles={"c1": "--source", "c2": "--target"}, relays=True)
+    # An alias can have the cluster IP of its Service only if both clusters use the same range.
+    options = Options(service_cidr="10.96.0.0/16", network_policies=True)
+    roles = {"c1": "--source", "c2": "--target"}
+    made = Federation("c1", "c2", options=options, roles=roles, relays=True)
 
     async def start():
         await made.start()

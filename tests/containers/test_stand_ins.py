@@ -39,9 +39,9 @@ from tests.containers.served_pods import (
 )
 from tests.docs.pages import blocks
 from tools.cluster.api import ApiError
-from tools.cluster.controlplane import KubectlFailed
+from tools.cluster.controlplane import KubectlFailed, Options
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns")]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "kube-router")]
 
 PAGE = "workloads/reach-remote-pods.md"
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
@@ -49,7 +49,7 @@ SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 
 @pytest.fixture(scope="module")
 def federation():
-    with run_clusters() as started:
+    with run_clusters(options=Options(network_policies=True)) as started:
         # The pods of most tests start in parallel.
         objects = [
             build_pod("spread-local", build_server("spread", {})),
@@ -341,7 +341,7 @@ async def test_the_example_of_the_manual_works(federation):
 @pytest.mark.soak
 async def test_a_pod_is_not_ready_while_the_network_of_its_target_blocks_the_relay(federation):
     source, target = federation.planes[SOURCE], federation.planes[TARGET]
-    # The test clusters have no network plugin that enforces NetworkPolicies, so drop the packets.
+    # This relay runs in the node's network, which no NetworkPolicy blocks, so drop the packets.
     iptables = [*target.machine.enter_network, "iptables"]
     rule = ("OUTPUT", "-p", "tcp", "--dport", "7100", "-j", "DROP")
     await asyncio.to_thread(subprocess.check_call, [*iptables, "-A", *rule])

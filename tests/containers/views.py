@@ -25,8 +25,8 @@ _KEYS = ("name", "type", "key", "ip", "mountPath")
 _VARYING = (
     (re.compile(r"eyJ[\w-]+\.([\w-]+)\.[\w-]+"), lambda match: _claims(match[1])),
     (re.compile(r"\b100\.\d+\.\d+\.\d+\b"), "ADDRESS"),
-    # The address of the Service `kubernetes` is the same everywhere, so it is kept.
-    (re.compile(r"\b10\.96\.(?!0\.1\b)\d+\.\d+\b"), "SERVICE"),
+    # The address of the Service `kubernetes` is the same in every run, so it is kept.
+    (re.compile(r"\b10\.9[67]\.(?!0\.1\b)\d+\.\d+\b"), "SERVICE"),
     (re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+]\d\d:\d\d)"), "TIME"),
     (re.compile(r"\.\.\d{4}_\d\d_\d\d_[\d_.]+"), "..DATA"),
     (re.compile(r"kube-api-access-\w{5}"), "kube-api-access-…"),

@@ -17,7 +17,11 @@ from tools.cluster.kubelet import NodeOptions
 from tools.cluster.registry import build_entry, build_layer, list_host_program_entries
 from tools.federation import Federation
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "curl")]
+pytestmark = [
+    pytest.mark.kubernetes,
+    pytest.mark.soak,
+    pytest.mark.needs("containerd", "coredns", "curl"),
+]
 
 LIMIT_S = 150
 ELECT = Keys().elect_annotation

@@ -13,7 +13,7 @@ from tools.process.processes import Process
 _READY_PORT = 8181
 _COREFILE = """
 cluster.local {{
-  bind {host}
+  bind {dns}
   ready {host}:{port}
   errors
   kubernetes {{
@@ -27,7 +27,10 @@ def cluster_dns(plane: ControlPlane) -> Process:
     """Return a CoreDNS process for a cluster, without starting it."""
     assert plane.machine is not None, "CoreDNS needs a cluster with a real kubelet (`node=…`)"
     host, corefile = plane.machine.host, plane.folder / "Corefile"
-    corefile.write_text(_COREFILE.format(host=host, port=_READY_PORT, kubeconfig=plane.kubeconfig))
+    dns = plane.machine.networks[0].host
+    corefile.write_text(
+        _COREFILE.format(dns=dns, host=host, port=_READY_PORT, kubeconfig=plane.kubeconfig)
+    )
     ready = Api(f"http://{host}:{_READY_PORT}", plane.folder / "ca.crt")
     return Process(
         "dns",

@@ -4,15 +4,20 @@ Settings that are not listed here keep the Kubernetes defaults. That includes th
 of the controller manager and the scheduler, because benchmarks compare mcs with a plain cluster.
 """
 
+import subprocess
+import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from tools.cluster.certificates import CertificateFiles
 from tools.cluster.nodes import KWOK_ANNOTATION
+from tools.cluster.platforms.catalog import PLATFORMS
+from tools.cluster.platforms.rules import Imitation
 
+_REPOSITORY = Path(__file__).parents[2]
 _KWOK_FOLDER = Path(__file__).parent / "kwok"
-PROCESSES = ("etcd", "apiserver", "controller-manager", "scheduler", "kwok")
+PROCESSES = ("etcd", "apiserver", "controller-manager", "scheduler", "kwok", "platform")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -30,7 +35,11 @@ class Options:
             period if that is shorter.
         client_qps: The client rate limit of the controller manager and the scheduler.
         pod_cidr: The IP range of pods on KWOK nodes.
-        service_cidr: The IP range of Services.
+        service_cidr: The IP range of Services. By default, each cluster of a federation has its
+            own range.
+        ip_versions: The IP versions of a cluster with a real kubelet, the primary version first.
+        network_policies: Whether a cluster that runs kube-proxy also enforces NetworkPolicies.
+        platform: The platform to imitate. See `tools.cluster.platforms.catalog`.
         flags: Additional flags by process, without dashes, such as `{"apiserver": {"v": "4"}}`.
             They override the flags that this module sets.
     """
@@ -41,13 +50,25 @@ class Options:
     node_lease_s: int | None = None
     client_qps: int | None = None
     pod_cidr: str = "10.244.0.0/16"
-    service_cidr: str = "10.96.0.0/16"
+    service_cidr: str | None = None
+    ip_versions: tuple[int, ...] = (4,)
+    network_policies: bool = False
+    platform: str = "mixed"
     flags: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+
+    @property
+    def imitation(self) -> Imitation:
+        """The rules of `platform`."""
+        return PLATFORMS[self.platform]
 
     def with_own_endpoints(self) -> "Options":
         """Return these options for an API server that maintains the `kubernetes` endpoints."""
         apiserver = {**self.flags.get("apiserver", {}), "endpoint-reconciler-type": "lease"}
         return replace(self, flags={**self.flags, "apiserver": apiserver})
+
+
+BARE = Options(platform="bare")
+"""The settings of a cluster that imitates no platform."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -59,6 +80,10 @@ class ControlPlaneLayout:
         ports: The port of each process.
         address: The IP address at which the processes are reachable.
         listen: The bind address of the API server.
+        node_address: The primary IP address of the real node, if the cluster has such a node.
+        index: The position of the cluster in its federation.
+        service_cidrs: The IP ranges of Services.
+        pod_cidrs: The IP ranges of the pods on the real node.
         authority: The CA.
         server: The serving certificate of all processes.
         administrator: The administrator's client certificate. The API server also uses it to
@@ -71,6 +96,10 @@ class ControlPlaneLayout:
     ports: Mapping[str, int]
     address: str = "127.0.0.1"
     listen: str = "127.0.0.1"
+    node_address: str | None = None
+    index: int = 0
+    service_cidrs: tuple[str, ...] = ()
+    pod_cidrs: tuple[str, ...] = ()
     authority: CertificateFiles
     server: CertificateFiles
     administrator: CertificateFiles
@@ -106,7 +135,7 @@ def build_apiserver_command(
     flags = {
         "etcd-servers": f"http://{layout.address}:{layout.ports['etcd']}",
         "bind-address": layout.listen,
-        "advertise-address": layout.address,
+        "advertise-address": layout.node_address or layout.address,
         "secure-port": str(layout.ports["apiserver"]),
         # Kubernetes rejects a loopback address as an endpoint of the `kubernetes` Service.
         "endpoint-reconciler-type": "none",
@@ -119,7 +148,6 @@ def build_apiserver_command(
         "service-account-signing-key-file": str(layout.service_accounts.key),
         "kubelet-client-certificate": str(layout.administrator.certificate),
         "kubelet-client-key": str(layout.administrator.key),
-        "kubelet-preferred-address-types": "InternalIP",
         # These flags enable aggregated API servers, such as metrics-server.
         "requestheader-client-ca-file": str(layout.authority.certificate),
         "requestheader-allowed-names": "admin",
@@ -129,8 +157,9 @@ def build_apiserver_command(
         "proxy-client-cert-file": str(layout.administrator.certificate),
         "proxy-client-key-file": str(layout.administrator.key),
         "enable-aggregator-routing": "true",
-        "service-cluster-ip-range": options.service_cidr,
+        "service-cluster-ip-range": ",".join(layout.service_cidrs),
         "allow-privileged": "true",
+        **_prepare_platform_flags(binary, layout, options.imitation),
     }
     for name, seconds in (
         ("default-not-ready-toleration-seconds", options.default_not_ready_toleration_s),
@@ -156,6 +185,7 @@ def build_controller_manager_command(
         "cluster-signing-cert-file": str(layout.authority.certificate),
         "cluster-signing-key-file": str(layout.authority.key),
         **_build_rate_limit_flags(options),
+        **options.imitation.flags.get("controller-manager", {}),
     }
     grace = options.node_monitor_grace_period_s
     if grace is not None:
@@ -189,6 +219,35 @@ def build_kwok_command(binary: Path, layout: ControlPlaneLayout, options: Option
     }
     command = _build_command(binary, flags, options.flags.get("kwok", {}))
     return [*command, *(f"--config={path}" for path in sorted(_KWOK_FOLDER.glob("*.yaml")))]
+
+
+def build_platform_command(layout: ControlPlaneLayout, options: Options) -> list[str]:
+    """Return the command line of the process that runs the rules of the imitated platform."""
+    return [
+        *("env", f"--chdir={_REPOSITORY}", sys.executable, "-m", "tools.cluster.platforms"),
+        *(f"--platform={options.platform}", f"--folder={layout.folder}", f"--index={layout.index}"),
+        *(f"--address={layout.address}", f"--port={layout.ports['platform']}"),
+        f"--api-server=https://{layout.address}:{layout.ports['apiserver']}",
+        f"--cidrs={','.join((options.pod_cidr, *layout.pod_cidrs, *layout.service_cidrs))}",
+    ]
+
+
+def _prepare_platform_flags(
+    binary: Path, layout: ControlPlaneLayout, imitation: Imitation
+) -> dict[str, str]:
+    """Write a platform's configuration files, and return its flags for the API server."""
+    flags = {"kubelet-preferred-address-types": imitation.address_types}
+    if imitation.verifies_kubelets:
+        flags["kubelet-certificate-authority"] = str(layout.authority.certificate)
+    if imitation.version_suffix:
+        # The API server accepts only a version that has its own version number.
+        version = subprocess.check_output([binary, "--version"], text=True).split()[-1]
+        flags["version"] = version.partition("-")[0] + imitation.version_suffix
+    for flag, text in imitation.configurations.items():
+        file = layout.folder / f"{flag}.yaml"
+        file.write_text(text.replace("FOLDER", str(layout.folder)))
+        flags[flag] = str(file)
+    return {**flags, **imitation.flags.get("apiserver", {})}
 
 
 def _build_component_flags(layout: ControlPlaneLayout, process: str) -> dict[str, str]:

@@ -11,7 +11,7 @@ you can kill or pause each process, and restart it with the same port and data.
         plane.processes["apiserver"].kill()
 
 With `node=NodeOptions()`, the cluster runs in its own Linux namespaces (a `Machine`), with a real
-kubelet and real containers.
+kubelet and real containers. `Options.platform` selects the platform that the cluster imitates.
 """
 
 import asyncio
@@ -42,6 +42,7 @@ _USERS = {
     "controller-manager": ("system:kube-controller-manager", ("system:masters",)),
     "scheduler": ("system:kube-scheduler", ()),
 }
+_STARTUP_ORDER = (("etcd", "apiserver"), ("controller-manager", "scheduler", "kwok", "platform"))
 _CONCURRENT_CREATES = 16
 _SILENCED_HOLDER = "silenced"
 _LEASES_PATH = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
@@ -56,6 +57,8 @@ class ControlPlane(ManagedResource):
 
     Attributes:
         machine: The Linux namespaces in which the cluster runs, or None without a real kubelet.
+        service_cidrs: The IP ranges of Services, with the primary IP family first.
+        service_ip: The cluster IP of the `kubernetes` Service.
         folder: A temporary folder with the certificates, logs and data.
         processes: The processes by name, such as `etcd` and `apiserver`.
         api: A client with administrator permissions. It is set by `start`.
@@ -63,12 +66,22 @@ class ControlPlane(ManagedResource):
     """
 
     def __init__(
-        self, name: str, options: Options | None = None, node: NodeOptions | None = None
+        self,
+        name: str,
+        options: Options | None = None,
+        node: NodeOptions | None = None,
+        index: int = 0,
     ) -> None:
+        """Configure the cluster. Clusters with different indexes have different Service ranges."""
         self.name = name
         self.options = options or Options()
         self._node = node
-        self.machine = None if node is None else Machine(name, _get_service_ip(self.options))
+        self._index = index
+        self.service_cidrs = _choose_service_cidrs(self.options, index)
+        # The `kubernetes` Service gets the first address of the range.
+        self.service_ip = str(ipaddress.ip_network(self.service_cidrs[0])[1])
+        versions = self.options.ip_versions
+        self.machine = None if node is None else Machine(name, self.service_ip, versions)
         # A machine removes its folder even if this process is killed, so prefer that folder.
         self.folder = (
             Path(tempfile.mkdtemp(prefix=f"mcs-{name}-"))
@@ -97,7 +110,7 @@ class ControlPlane(ManagedResource):
         self.etcd_url = f"http://{self.address}:{ports['etcd']}"
         self._write_credentials(ports)
         self._define_processes(binaries, ports)
-        for group in (("etcd", "apiserver"), ("controller-manager", "scheduler", "kwok")):
+        for group in _STARTUP_ORDER:
             for name in group:
                 self.processes[name].spawn()
             for name in group:
@@ -255,7 +268,9 @@ class ControlPlane(ManagedResource):
         authority = self._issuer = Authority(self.folder)
         self._authority = authority.pair.certificate
         names = ["localhost", "kubernetes", "kubernetes.default.svc"]
-        addresses = {"127.0.0.1", self.address, _get_service_ip(self.options)}
+        networks = self.machine.networks if self.machine else []
+        addresses = {"127.0.0.1", self.address, self.service_ip}
+        addresses |= {network.address for network in networks}
         clients = {file: authority.client(file, *user) for file, user in _USERS.items()}
         kubeconfigs = {
             file: write_kubeconfig(
@@ -273,6 +288,10 @@ class ControlPlane(ManagedResource):
             ports=ports,
             address=self.address,
             listen="127.0.0.1" if self.machine is None else "0.0.0.0",
+            node_address=networks[0].address if networks else None,
+            index=self._index,
+            service_cidrs=self.service_cidrs,
+            pod_cidrs=tuple(network.pods for network in networks),
             authority=authority.pair,
             server=authority.server("server", names, sorted(addresses)),
             administrator=clients["admin"],
@@ -295,6 +314,7 @@ class ControlPlane(ManagedResource):
                 binaries["kube-scheduler"], layout, options
             ),
             "kwok": commands.build_kwok_command(binaries["kwok"], layout, options),
+            "platform": commands.build_platform_command(layout, options),
         }
         enter = [] if self.machine is None else self.machine.enter_network
         for name, command in command_lines.items():
@@ -313,9 +333,11 @@ class ControlPlane(ManagedResource):
         return lambda: api.answers(path)
 
 
-def _get_service_ip(options: Options) -> str:
-    """Return the cluster IP of the `kubernetes` Service."""
-    return str(ipaddress.ip_network(options.service_cidr)[1])
+def _choose_service_cidrs(options: Options, index: int) -> tuple[str, ...]:
+    if options.service_cidr is not None:
+        return (options.service_cidr,)
+    cidrs = {4: f"10.{96 + index}.0.0/16", 6: f"fd6d:6373:{96 + index}::/112"}
+    return tuple(cidrs[version] for version in options.ip_versions)
 
 
 def _locate_binaries() -> dict[str, Path]:

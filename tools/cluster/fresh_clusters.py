@@ -8,11 +8,13 @@ named `kind-<name>` for each cluster. The kubelets can pull working images of mc
 """
 
 import asyncio
+import dataclasses
 import os
 import shlex
 import shutil
 import sys
 import tempfile
+from collections.abc import Mapping
 from contextlib import AsyncExitStack
 from pathlib import Path
 from types import TracebackType
@@ -37,8 +39,23 @@ _VOLUMES = 3
 class FreshClusters:
     """Clusters without mcs and a shell to install it from, used as an async context manager."""
 
-    def __init__(self, *names: str, services: bool = False) -> None:
-        """Configure the clusters. With `services`, each one also runs kube-proxy and CoreDNS."""
+    def __init__(
+        self,
+        *names: str,
+        services: bool = False,
+        options: Mapping[str, Options] | None = None,
+        node: NodeOptions | None = None,
+    ) -> None:
+        """Configure the clusters without starting them.
+
+        Args:
+            *names: The names of the clusters.
+            services: Whether each cluster also runs kube-proxy and CoreDNS.
+            options: The settings of the control planes that differ from the default, by name.
+            node: The settings of each cluster's node.
+        """
+        self._options = options or {}
+        self._node = node or NodeOptions()
         self._has_services = services
         self.folder = Path(tempfile.mkdtemp(prefix="mcs-new-clusters-"))
         self._names = names
@@ -91,10 +108,13 @@ class FreshClusters:
     async def _start(self) -> None:
         await asyncio.to_thread(install)
         image = await asyncio.to_thread(mcs_image.write_layer, self.folder / "mcs.tar")
-        node = NodeOptions(programs={"mcs": image, "nats": Path(locate_nats_server())})
-        options = Options().with_own_endpoints() if self._has_services else None
-        for name in self._names:
-            self.planes[name] = ControlPlane(name, options, node)
+        programs = {"mcs": image, "nats": Path(locate_nats_server()), **self._node.programs}
+        node = dataclasses.replace(self._node, programs=programs)
+        for index, name in enumerate(self._names):
+            options = self._options.get(name, Options())
+            if self._has_services:
+                options = options.with_own_endpoints()
+            self.planes[name] = ControlPlane(name, options, node, index)
         await asyncio.gather(
             *(self._stack.enter_async_context(plane) for plane in self.planes.values())
         )
@@ -107,7 +127,7 @@ class FreshClusters:
             await plane.kubectl("wait", "--for=create", "--timeout=60s", *lease)
             volumes = (plane.machine.folder / f"volume-{number}" for number in range(_VOLUMES))
             await plane.apply(map(_create_volume, volumes))
-            balancers = LoadBalancerController(plane.api, plane.machine.host)
+            balancers = LoadBalancerController(plane.api, plane.machine.networks[0].host)
             self._stack.enter_context(balancers)
             if self._has_services:
                 await start_service_network(plane)

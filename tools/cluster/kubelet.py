@@ -26,11 +26,13 @@ _PACKAGES = {
     "runc": "runc",
     "busybox": "busybox-static",
     "ip": "iproute2",
+    "ipset": "ipset",
     "iptables": "iptables",
     str(_CNI / "ptp"): "containernetworking-plugins",
 }
 # Fixed ports are safe, because each machine has its own network namespace.
 _REGISTRY_PORT, _HEALTH_PORT = 5000, 10248
+_DEFAULT_ROUTES = {4: "0.0.0.0/0", 6: "::/0"}
 _SOCKET = "run/containerd/containerd.sock"
 
 _CONTAINERD = """
@@ -127,7 +129,7 @@ def define_node_processes(
         _create_root_cgroup(machine)
     _write(folder / "registries/_default/hosts.toml", _MIRROR.format(url=mirror))
     _write(folder / "cni/pods.conflist", json.dumps(_build_cni_config(machine)))
-    _write(folder / "resolv.conf", f"nameserver {machine.host}\n")
+    _write(folder / "resolv.conf", f"nameserver {machine.networks[0].host}\n")
     kubelet_config = folder / "kubelet.json"
     _write(kubelet_config, json.dumps(_build_kubelet_config(machine, options, authority)))
     programs = [f"{program}={path.absolute()}" for program, path in options.programs.items()]
@@ -138,7 +140,7 @@ def define_node_processes(
     kubelet_command = [
         *(binary, f"--config={kubelet_config}", f"--kubeconfig={kubeconfig}"),
         *(f"--root-dir={folder}/kubelet", f"--hostname-override={name}"),
-        f"--node-ip={machine.address}",
+        f"--node-ip={','.join(network.address for network in machine.networks)}",
     ]
     health = f"http://{machine.address}:{_HEALTH_PORT}"
     commands: dict[str, tuple[list[Any], Callable[[], bool]]] = {
@@ -175,8 +177,8 @@ def _build_cni_config(machine: Machine) -> Object:
     addresses = {
         "type": "host-local",
         "dataDir": str(machine.folder / "addresses"),
-        "ranges": [[{"subnet": machine.pods}]],
-        "routes": [{"dst": "0.0.0.0/0"}],
+        "ranges": [[{"subnet": network.pods}] for network in machine.networks],
+        "routes": [{"dst": _DEFAULT_ROUTES[network.version]} for network in machine.networks],
     }
     plugins = [{"type": "ptp", "ipam": addresses}]
     return {"cniVersion": "0.4.0", "name": "pods", "plugins": plugins}
@@ -202,7 +204,9 @@ def _build_kubelet_config(machine: Machine, options: NodeOptions, authority: Pat
     return {
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
-        "address": machine.address,
+        "address": machine.networks[0].address,
+        "tlsCertFile": str(authority.with_name("server.crt")),
+        "tlsPrivateKeyFile": str(authority.with_name("server.key")),
         "healthzBindAddress": machine.address,
         "authentication": {"x509": {"clientCAFile": str(authority)}, "webhook": {"enabled": False}},
         "authorization": {"mode": "AlwaysAllow"},
@@ -218,7 +222,7 @@ def _build_kubelet_config(machine: Machine, options: NodeOptions, authority: Pat
         "singleProcessOOMKill": True,
         "clusterDomain": "cluster.local",
         # No DNS server listens on this address unless a test starts `cluster_dns`.
-        "clusterDNS": [machine.host],
+        "clusterDNS": [machine.networks[0].host],
         "resolvConf": str(machine.folder / "resolv.conf"),
         "systemReserved": dict(options.reserved),
         # Avoid log rotation, because `kubectl logs` shows only the newest file.

@@ -69,7 +69,9 @@ class LoadBalancerController:
                 reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int = port
             ) -> None:
                 with contextlib.suppress(OSError, ApiError):
-                    await _forward(reader, writer, await self._find_endpoint(metadata), port)
+                    await forward_connection(
+                        reader, writer, await self._find_endpoint(metadata), port
+                    )
                 writer.close()
 
             if port not in self._servers:
@@ -99,7 +101,7 @@ class LoadBalancerController:
         raise ConnectionRefusedError(f"Service {metadata['name']} has no ready pod")
 
 
-async def _forward(
+async def forward_connection(
     reader: asyncio.StreamReader, writer: asyncio.StreamWriter, host: str, port: int
 ) -> None:
     """Connect to a pod, and copy data in both directions until one side closes."""

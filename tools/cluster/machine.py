@@ -7,8 +7,11 @@
 
 Two veth links connect a machine to the host. The *uplink* carries its traffic to NATS and to
 everything else, and tests can cut it. The *control link* stays up, so that tests can always reach
-the cluster. Addresses come from 100.64.0.0/10 and are unique on this host, so several test runs can
-work side by side.
+the cluster. Addresses come from 100.64.0.0/10 and fd6d:6373::/64 and are unique on this host, so
+several test runs can work side by side.
+
+The packets of a machine reach only the host, which cannot forward them to another machine or to an
+outside address.
 
 When the process that created a machine exits or is killed, all processes in the machine are killed,
 and the kernel removes its mounts and links. A guard shell waits for that exit, and then removes the
@@ -21,15 +24,17 @@ import os
 import shutil
 import subprocess
 import tempfile
+from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from tools.process.free_ports import FIRST_PORT, reserve_port
 from tools.process.managed_resource import ManagedResource
 
-_NETWORK = ipaddress.IPv4Address("100.64.0.0")
+_RANGES = {4: ipaddress.ip_network("100.64.0.0/10"), 6: ipaddress.ip_network("fd6d:6373::/64")}
 # Each machine gets this many addresses. Each link uses four, and pods use the upper half.
 _ADDRESSES_PER_MACHINE = 256
-_PROGRAMS = ("ip", "mount", "nsenter", "setpriv", "unshare")
+_PROGRAMS = ("ip", "iptables", "mount", "nsenter", "setpriv", "unshare")
 
 # This script is PID 1 of the machine. $0 is the machine's folder, and $1 is the Service IP.
 _INIT_SCRIPT = """
@@ -38,7 +43,7 @@ mount --make-rshared /
 mount -t tmpfs tmpfs /run
 mount --bind "$0/log" /var/log
 ip link set lo up
-ip address add "$1/32" dev lo
+ip address add "$1" dev lo
 echo 1 > /proc/sys/net/ipv4/ip_forward
 echo ready
 sleep infinity
@@ -58,6 +63,49 @@ for _ in 1 2 3 4 5 6 7 8 9 10; do
 done
 rm -rf "$0"
 """
+# No router forwards a packet whose hop limit is 1. REJECT alone would not suffice, because
+# kube-proxy and kube-router accept some packets first, but it makes most connections fail at once.
+_FIREWALL = """
+*mangle
+{hop_limit}
+COMMIT
+*filter
+-A OUTPUT -o eth+ -p tcp ! -d {range} -j REJECT
+-A FORWARD -o eth+ ! -d {range} -j REJECT
+COMMIT
+"""
+_HOP_LIMIT = {
+    4: "-A POSTROUTING -o eth+ -j TTL --ttl-set 1",
+    # Neighbor discovery is valid only with its original hop limit.
+    6: """
+-A POSTROUTING -p icmpv6 --icmpv6-type neighbour-solicitation -j RETURN
+-A POSTROUTING -p icmpv6 --icmpv6-type neighbour-advertisement -j RETURN
+-A POSTROUTING -o eth+ -j HL --hl-set 1
+""",
+}
+# Duplicate address detection would delay the first packets on each new link.
+_IPV6_SCRIPT = "cd /proc/sys/net/ipv6/conf; echo 1 > all/forwarding; echo 0 > default/accept_dad"
+
+
+@dataclass(frozen=True, kw_only=True)
+class MachineNetwork:
+    """The addresses of a machine in one IP family.
+
+    Attributes:
+        version: The IP version, 4 or 6.
+        host: The address of the host on the uplink.
+        uplink_address: The address of the machine on the uplink.
+        control_host: The address of the host on the control link.
+        address: The address of the machine on the control link.
+        pods: The CIDR of the pod network.
+    """
+
+    version: int
+    host: str
+    uplink_address: str
+    control_host: str
+    address: str
+    pods: str
 
 
 class MachineUnavailable(RuntimeError):
@@ -70,18 +118,21 @@ class Machine(ManagedResource):
     Attributes:
         folder: A temporary folder, which is removed with the machine.
         cgroup: The name of the machine's root cgroup.
-        host: The address of the host on the uplink, at which the machine reaches the host.
-        address: The address of the machine on the control link, at which tests reach the machine.
-        pods: The CIDR of the pod network.
+        host: The IPv4 address at which the machine reaches the host.
+        address: The IPv4 address at which tests reach the machine.
+        networks: The addresses that the node and its pods use, with the primary IP family first.
     """
 
-    def __init__(self, name: str, service_ip: str = "10.96.0.1") -> None:
+    def __init__(
+        self, name: str, service_ip: str = "10.96.0.1", ip_versions: Sequence[int] = (4,)
+    ) -> None:
         """Allocate the addresses of the machine without creating it.
 
         Args:
             name: A name to include in the name of the temporary folder.
             service_ip: The cluster IP of the `kubernetes` Service. It is added to the machine's
                 loopback interface.
+            ip_versions: The IP versions of `networks`.
         """
         self.folder = Path(tempfile.mkdtemp(prefix=f"mcs-machine-{name}-"))
         # The port is never bound. Its number is unique on this host, so the names of the links
@@ -90,10 +141,13 @@ class Machine(ManagedResource):
         number = self._lease.port
         self.cgroup = f"mcs-{number}"
         self._uplink, self._control = f"mcs-{number}u", f"mcs-{number}c"
-        block = _NETWORK + (number - FIRST_PORT) * _ADDRESSES_PER_MACHINE
-        self.host, self._uplink_address = str(block + 1), str(block + 2)
-        self._control_host, self.address = str(block + 5), str(block + 6)
-        self.pods = f"{block + 128}/25"
+        # The tools use IPv4 even if the cluster does not.
+        self._networks = {
+            version: _allocate_network(version, number - FIRST_PORT)
+            for version in (4, *ip_versions)
+        }
+        self.networks = [self._networks[version] for version in ip_versions]
+        self.host, self.address = self._networks[4].host, self._networks[4].address
         self._service_ip = service_ip
         self._guard: subprocess.Popen[str] | None = None
         self._pid = 0
@@ -138,15 +192,6 @@ class Machine(ManagedResource):
             self._guard.communicate()
         self._lease.release()
 
-    def refuse_forwarding(self) -> None:
-        """Refuse all packets that leave by the uplink, except those for the host itself.
-
-        The machine can then reach NATS and its DNS server, but no other machine.
-        """
-        for chain in ("OUTPUT", "FORWARD"):
-            rule = ("-o", "eth0", "!", "-d", f"{self.host}/29", "-j", "REJECT")
-            _run(*self.enter_network, "iptables", "-A", chain, *rule)
-
     def cut(self) -> None:
         """Start a network partition by taking the uplink down. The control link stays up."""
         _run("ip", "link", "set", self._uplink, "down")
@@ -154,8 +199,10 @@ class Machine(ManagedResource):
     def heal(self) -> None:
         """End the network partition by bringing the uplink up."""
         _run("ip", "link", "set", self._uplink, "up")
-        # The kernel drops the routes of a link that goes down, so add the pod route again.
-        _run("ip", "route", "replace", self.pods, "via", self._uplink_address)
+        # The kernel drops the routes and IPv6 addresses of a link that goes down.
+        for network in self._networks.values():
+            _set_address(self._uplink, network.host)
+            _run("ip", "route", "replace", network.pods, "via", network.uplink_address)
 
     def _start(self) -> None:
         (self.folder / "log").mkdir()
@@ -181,25 +228,25 @@ class Machine(ManagedResource):
             raise MachineUnavailable(
                 "cannot create namespaces or mounts: see the errors printed above"
             )
-        for host_link, host_address, machine_link, machine_address in (
-            (self._uplink, self.host, "eth0", self._uplink_address),
-            (self._control, self._control_host, "eth1", self.address),
-        ):
+        self._connect()
+
+    def _connect(self) -> None:
+        """Create the links to the host, and the firewall that keeps packets from going further."""
+        enter = self.enter_network
+        if 6 in self._networks:
+            _run(*enter, "sh", "-ec", _IPV6_SCRIPT)
+        for host_link, machine_link in (self._uplink, "eth0"), (self._control, "eth1"):
             peer = ("peer", "name", machine_link, "netns", str(self._pid))
             _run("ip", "link", "add", host_link, "type", "veth", *peer)
-            _run("ip", "address", "add", f"{host_address}/30", "dev", host_link)
             _run("ip", "link", "set", host_link, "up")
-            _run(
-                *self.enter_network,
-                "ip",
-                "address",
-                "add",
-                f"{machine_address}/30",
-                "dev",
-                machine_link,
-            )
-            _run(*self.enter_network, "ip", "link", "set", machine_link, "up")
-        _run(*self.enter_network, "ip", "route", "add", "default", "via", self.host)
+            _run(*enter, "ip", "link", "set", machine_link, "up")
+        for version, network in self._networks.items():
+            rules = _FIREWALL.format(hop_limit=_HOP_LIMIT[version], range=_RANGES[version])
+            _run(*enter, "iptables-restore" if version == 4 else "ip6tables-restore", stdin=rules)
+            _set_address(self._control, network.control_host)
+            _set_address("eth0", network.uplink_address, enter)
+            _set_address("eth1", network.address, enter)
+            _run(*enter, "ip", f"-{version}", "route", "add", "default", "via", network.host)
         self.heal()
 
 
@@ -209,11 +256,28 @@ def find_missing_prerequisite() -> str | None:
         return "only root can create network namespaces and run a kubelet"
     missing = [program for program in _PROGRAMS if shutil.which(program) is None]
     if missing:
-        return f"{', '.join(missing)} not found: install the packages iproute2, mount, util-linux"
+        return f"{', '.join(missing)} not found: install iproute2, iptables, mount, util-linux"
     return None
 
 
-def _run(*command: str) -> None:
-    result = subprocess.run(command, capture_output=True, text=True, check=False)
+def _allocate_network(version: int, number: int) -> MachineNetwork:
+    block = _RANGES[version][number * _ADDRESSES_PER_MACHINE]
+    return MachineNetwork(
+        version=version,
+        host=str(block + 1),
+        uplink_address=str(block + 2),
+        control_host=str(block + 5),
+        address=str(block + 6),
+        pods=f"{block + 128}/{block.max_prefixlen - 7}",
+    )
+
+
+def _set_address(link: str, address: str, enter: Sequence[str] = ()) -> None:
+    arguments = (f"{address}/126", "nodad") if ":" in address else (f"{address}/30",)
+    _run(*enter, "ip", "address", "replace", *arguments, "dev", link)
+
+
+def _run(*command: str, stdin: str = "") -> None:
+    result = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
     if result.returncode != 0:
         raise MachineUnavailable(f"{' '.join(command)} failed: {result.stderr.strip()}")

@@ -16,8 +16,11 @@ _API = "v1beta1.metrics.k8s.io"
 _NAME = {"name": "metrics-server", "namespace": "kube-system"}
 
 
-async def start_metrics_server(plane: ControlPlane) -> None:
-    """Start metrics-server, and wait until its API is available. It stops with the cluster."""
+async def start_metrics_server(plane: ControlPlane, *, use_node_port: bool = True) -> None:
+    """Start metrics-server, and wait until its API is available. It stops with the cluster.
+
+    Without `use_node_port`, metrics-server connects to port 10250 of every node.
+    """
     assert plane.machine is not None, "metrics-server needs a real kubelet (`node=…`)"
     health = Api(f"https://{plane.address}:{_PORT}", plane.folder / "ca.crt")
     process = plane.processes["metrics-server"] = Process(
@@ -32,16 +35,16 @@ async def start_metrics_server(plane: ControlPlane) -> None:
             f"--secure-port={_PORT}",
             f"--tls-cert-file={plane.folder / 'server.crt'}",
             f"--tls-private-key-file={plane.folder / 'server.key'}",
-            "--kubelet-insecure-tls",
-            "--kubelet-preferred-address-types=InternalIP",
-            "--kubelet-use-node-status-port",
+            f"--kubelet-certificate-authority={plane.folder / 'ca.crt'}",
+            f"--kubelet-preferred-address-types={plane.options.imitation.address_types}",
+            f"--kubelet-use-node-status-port={use_node_port}",
             "--metric-resolution=15s",
         ],
         log=plane.folder / "metrics-server.log",
         ready=lambda: health.answers("/livez"),
     )
     await process.start()
-    await plane.apply(_build_registration(plane.address))
+    await plane.apply(_build_registration(plane.machine.networks[0].address))
     await plane.kubectl("wait", f"apiservice/{_API}", "--for=condition=Available", "--timeout=2m")
 
 

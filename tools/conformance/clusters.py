@@ -37,7 +37,8 @@ _NODE = NodeOptions(
     kubelet_settings={"syncFrequency": "10s", "maxPods": 120},
 )
 # With the default rate limit, the deletion of hundreds of namespaces delays the other controllers.
-_OPTIONS = Options(client_qps=100)
+# Many tests connect to cluster IPs, which needs the same Service range in both clusters.
+_OPTIONS = Options(client_qps=100, service_cidr="10.96.0.0/16", platform="bare")
 _SAVED_RESOURCES = (
     *("api/v1/pods", "api/v1/events", "api/v1/services"),
     "apis/discovery.k8s.io/v1/endpointslices",

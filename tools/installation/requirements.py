@@ -41,7 +41,7 @@ _INSTALLERS: dict[str, Callable[[], object]] = {
 }
 
 END_TO_END = (
-    *("etcd", "kwok", "kubernetes", "helm", "actionlint"),
+    *("etcd", "kwok", "kubernetes", "coredns", "helm", "actionlint"),
     *("containerd", "chromium", "docker", "prometheus"),
     *("busybox", "cc", "curl", "fish", "git", "mount", "zsh"),
 )

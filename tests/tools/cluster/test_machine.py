@@ -2,6 +2,7 @@
 
 import asyncio
 import signal
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -35,6 +36,8 @@ async def main():
         os.kill(os.getpid(), signal.SIGKILL)
 asyncio.run(main())
 """
+# The module `socket` lacks this constant of Linux.
+IP_RECVTTL = 12
 CLEANUP_TIMEOUT_S = 30.0
 
 
@@ -69,6 +72,29 @@ def test_a_partitioned_machine_stays_reachable_from_the_test_process():
         assert can_reach(machine, machine.host)
     finally:
         machine.close()
+
+
+@pytest.mark.parametrize(
+    ("version", "family", "receive_hop_limit"),
+    [
+        (4, socket.AF_INET, (socket.IPPROTO_IP, IP_RECVTTL)),
+        (6, socket.AF_INET6, (socket.IPPROTO_IPV6, socket.IPV6_RECVHOPLIMIT)),
+    ],
+)
+async def test_the_host_cannot_forward_the_packets_of_a_machine(version, family, receive_hop_limit):
+    async with Machine("fenced", ip_versions=[version]) as machine:
+        for host in machine.networks[0].host, machine.networks[0].control_host:
+            with socket.socket(family, socket.SOCK_DGRAM) as server:
+                server.settimeout(30)
+                server.setsockopt(*receive_hop_limit, 1)
+                server.bind((host, 0))
+                script = f"echo > /dev/udp/{host}/{server.getsockname()[1]}"
+                command = [*machine.enter_network, "bash", "-c", script]
+                await asyncio.to_thread(subprocess.check_call, command)
+
+                [(_, _, hop_limit)] = server.recvmsg(1, socket.CMSG_SPACE(4))[1]
+
+                assert int.from_bytes(hop_limit, sys.byteorder) == 1
 
 
 def test_killing_a_test_cleans_up_its_clusters_processes_network_links_cgroups_and_files():

@@ -1,0 +1,4 @@
+"""Imitations of the rules that Kubernetes distributions add to upstream Kubernetes.
+
+`catalog` lists the rules of each platform. Every rule names the source from which it was derived.
+"""
