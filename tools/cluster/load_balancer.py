@@ -68,7 +68,8 @@ class LoadBalancerController:
             async def forward(
                 reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int = port
             ) -> None:
-                with contextlib.suppress(OSError, ApiError):
+                # The end of the event loop cancels open connections, which must be closed too.
+                with contextlib.suppress(OSError, ApiError, asyncio.CancelledError):
                     await forward_connection(
                         reader, writer, await self._find_endpoint(metadata), port
                     )
