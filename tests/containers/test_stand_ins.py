@@ -342,7 +342,8 @@ async def test_the_example_of_the_manual_works(federation):
 async def test_a_pod_is_not_ready_while_the_network_of_its_target_blocks_the_relay(federation):
     source, target = federation.planes[SOURCE], federation.planes[TARGET]
     # This relay runs in the node's network, which no NetworkPolicy blocks, so drop the packets.
-    iptables = [*target.machine.enter_network, "iptables"]
+    # In the table `filter`, kube-router would accept them first.
+    iptables = [*target.machine.enter_network, "iptables", "--table=mangle"]
     rule = ("OUTPUT", "-p", "tcp", "--dport", "7100", "-j", "DROP")
     await asyncio.to_thread(subprocess.check_call, [*iptables, "-A", *rule])
     await source.apply([build_pod("shut", build_server("shut")), build_service("shut", 7100)])
