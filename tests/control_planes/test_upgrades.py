@@ -22,6 +22,7 @@ from tests.control_planes.pod_recorder import PodRecorder
 from tests.control_planes.pods import path, pod
 from tests.promises import RELEASES
 from tools.cluster.api import ApiError
+from tools.cluster.commands import BARE
 from tools.federation import Federation
 from tools.polling import eventually
 
@@ -83,7 +84,8 @@ async def change_agent(federation, cluster, version):
 @contextlib.asynccontextmanager
 async def run(version, *clusters):
     """Run a federation whose processes have this version. Commands use the current version."""
-    async with Federation(*clusters, environment=version) as federation:
+    # The earlier releases do not work with the rules of the imitated platforms.
+    async with Federation(*clusters, options=BARE, environment=version) as federation:
         federation.environment |= THIS
         for name, plane in federation.planes.items():
             await plane.add_nodes(1, cpu="4" if name == "c1" else "64")
