@@ -37,7 +37,7 @@ PLATFORMS = {
         controllers=(*aks.ADMISSIONS_ENFORCER, signing_requests.ADMINISTRATOR),
     ),
     "AKS": Imitation(
-        # https://github.com/MicrosoftDocs/azure-aks-docs/blob/main/articles/aks/cis-kubernetes.md
+        # https://github.com/MicrosoftDocs/azure-aks-docs (articles/aks/cis-kubernetes.md)
         verifies_kubelets=False,
         objects=(aks.SYSTEM_NAMESPACE,),
         controllers=(*aks.ADMISSIONS_ENFORCER, network_plugins.CALICO),
