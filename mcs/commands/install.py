@@ -105,14 +105,14 @@ if TYPE_CHECKING:
     help="Share of the nodes of each named cluster that can be reserved for pods that have waited "
     "too long. The agent's default is 100.",
 )
-@click.option(
+@option_with_env_var(
     "--nats-port",
     metavar="PORT",
     type=click.IntRange(1, 65535),
     help="Port of the load balancer for NATS. Use 443 if a firewall or a proxy allows no other "
     "port. A new installation uses 4222.",
 )
-@click.option("--proxy-secret", metavar="NAME", type=SECRET, help=PROXY_SECRET_HELP)
+@option_with_env_var("--proxy-secret", metavar="NAME", type=SECRET, help=PROXY_SECRET_HELP)
 @query_group_option
 @deployed_policy_options
 @nats_dir_option

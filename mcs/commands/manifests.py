@@ -257,14 +257,14 @@ def kueue(
         notes="For production, see deploy/nats.",
     )
 )
-@click.option(
+@option_with_env_var(
     "--port",
     metavar="PORT",
     type=click.IntRange(1, 65535),
     default=4222,
     help="Port of the Service. Use 443 if firewalls allow no other port.",
 )
-@click.option(
+@option_with_env_var(
     "--openshift", is_flag=True, help="Omit the user and group IDs, which OpenShift assigns itself."
 )
 def nats(*, port: int, openshift: bool) -> None:

@@ -64,7 +64,7 @@ def nats() -> None:
     "one. The server's certificate also covers localhost and the names in deploy/nats. "
     "Default: 127.0.0.1.",
 )
-@click.option(
+@option_with_env_var(
     "--port",
     metavar="PORT",
     type=click.IntRange(1, 65535),

@@ -32,7 +32,7 @@ relay_option = option_with_env_var(
     help="Also deploy the relay, which gives remote pods an address in their source cluster, and "
     "lets them reach the Services and the API server of that cluster.",
 )
-query_group_option = click.option(
+query_group_option = option_with_env_var(
     "--query-group",
     metavar="GROUP",
     multiple=True,
