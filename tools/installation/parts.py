@@ -204,6 +204,9 @@ PARTS = {
 # These third-party controllers are slow to compile, so `main` builds them only if they are named.
 CONTROLLERS = ("kueue", "karpenter", "tekton", "jobset", "lws", "kuberay", "trainer")
 _ONLY_IF_NAMED = (*CONTROLLERS, "conformance", "metrics-server", "kube-router")
+# Optimizing these programs would take longer than they compute in all tests together. Only their
+# standard library is optimized, which they share with the other parts.
+_MOSTLY_IDLE = (*CONTROLLERS, "argo", "krew", "kube-router", "metrics-server", "natscli")
 
 
 class BuildFailed(RuntimeError):
@@ -358,6 +361,8 @@ def _build(name: str, programs: list[str], folder: Path) -> None:
         source_flags = _patch_source(name, module, Path(scratch))
         if part.unoptimized:
             source_flags.append(f"-gcflags={part.unoptimized}=-N -l -dwarf=false")
+        if name in _MOSTLY_IDLE:
+            source_flags += ["-gcflags=all=-N -l -dwarf=false", "-gcflags=std=-dwarf=false"]
         for program in programs:
             target = Path(scratch) / program
             command = [
