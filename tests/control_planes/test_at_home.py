@@ -57,7 +57,8 @@ async def test_an_elected_pod_that_runs_locally_has_the_same_spec_as_an_ordinary
     }
     assert elected["spec"].keys() == twin["spec"].keys()
     assert not elected["metadata"].get("finalizers")
-    assert all(key.startswith(f"{DOMAIN}/") for key in own_annotations(elected))
+    added = elected["metadata"]["annotations"].keys() - twin["metadata"]["annotations"].keys()
+    assert {key.partition("/")[0] for key in added} == {DOMAIN}
 
     await home.kubectl("delete", "pod", "twin", "web", "--grace-period=1")
 
@@ -210,7 +211,3 @@ def tolerations(found):
 
 def unschedulable(found):
     return condition(found, "PodScheduled").get("reason") == "Unschedulable"
-
-
-def own_annotations(found):
-    return [key for key in found["metadata"]["annotations"] if "kubectl" not in key]

@@ -366,7 +366,7 @@ async def test_helm_upgrade_keeps_ca_bundles_and_uninstall_removes_all_objects()
             "mcs-agent": 1,
             "mcs-cert-controller": 1,
         }
-        assert len(trusted) == 8
+        assert len(trusted) == 9
         assert all(trusted), "the upgrade removed the CA bundles of the webhooks"
         assert await list_all_objects(plane) == before
 
