@@ -225,7 +225,8 @@ class PlacementCycle:
             if len(classes) > share:
                 classes.sort(key=lambda pods: pods.orders[0])
                 begin = self._state.cycle * share % len(classes)
-                classes[:] = (classes[begin:] + classes[:begin])[:share]
+                rotated = classes[begin:] + classes[:begin]
+                classes[:] = (*rotated[:share], *self._reservations.select_paused(rotated[share:]))
             selected += classes
         if len(selected) < count:
             # A holder must start as soon as its nodes have room, because they are idle until then.

@@ -15,8 +15,11 @@ from mcs.events.decisions import Decision
 from mcs.events.event import Count, LogPosition
 from mcs.events.observations import Observation
 
-SCHEMA: Final = 10
+SCHEMA: Final = 11
 """The version of the event schema that this version of mcs writes."""
+
+SCHEMA_WITH_STABLE_PAUSES: Final = 11
+"""The schema version since which every cycle evaluates the pods whose reservation is paused."""
 
 SCHEMA_WITH_RESERVATIONS: Final = 9
 """The schema version that added node reservations and the packing of accelerators."""

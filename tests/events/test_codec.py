@@ -29,7 +29,7 @@ def frame(*events, **fields):
 
 
 def with_events(raw):
-    return b'{"schema":10,"cluster":"c1","channel":"capacity","events":[' + raw + b'],"new":true}'
+    return b'{"schema":11,"cluster":"c1","channel":"capacity","events":[' + raw + b'],"new":true}'
 
 
 def test_a_frame_is_unchanged_by_encoding_and_decoding():
@@ -46,7 +46,7 @@ def test_a_frame_is_unchanged_by_encoding_and_decoding():
 
 def test_a_frame_is_encoded_as_one_line_of_json():
     assert codec.encode(frame(PodGone(uid="1"))) == (
-        b'{"schema":10,"cluster":"c1","epoch":0,"channel":"capacity","number":0,"previous":"",'
+        b'{"schema":11,"cluster":"c1","epoch":0,"channel":"capacity","number":0,"previous":"",'
         b'"at":"","events":[{"type":"pod.gone","uid":"1"}]}'
     )
 

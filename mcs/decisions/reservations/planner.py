@@ -38,7 +38,8 @@ from mcs.decisions.reservations.node_search import NodeSearch, count_reservable_
 from mcs.decisions.reservations.releases import build_nodes_released
 from mcs.decisions.scale_up import was_created_by
 from mcs.events.decisions import NodesReleased, NodesReserved, ReleaseCause
-from mcs.projections.equivalence import QueueOrder
+from mcs.events.frames import SCHEMA_WITH_STABLE_PAUSES
+from mcs.projections.equivalence import EquivalenceClass, QueueOrder
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import MAX_AMOUNT
@@ -86,6 +87,17 @@ class ReservationPlanner:
         self._tried: set[str] = set()
         self._taken: dict[str, set[str]] = {}
         self._decisions: dict[str, NodesReserved | NodesReleased] = {}
+
+    def select_paused(self, classes: Iterable[EquivalenceClass]) -> list[EquivalenceClass]:
+        """Return the classes whose first pod keeps other pods from reserving its former nodes.
+
+        A cycle must not omit these classes. Another pod would reserve the nodes in that cycle, and
+        lose them again in the next cycle, without end.
+        """
+        if self._state.schema < SCHEMA_WITH_STABLE_PAUSES:
+            return []
+        proxies = self._state.backlog.proxies
+        return [pods for pods in classes if self._now_s < proxies[pods.orders[0][2]].paused_until_s]
 
     def begin_turn(self, proxy: Proxy) -> None:
         """Subtract the reservations that are ahead of the pod that is about to be tried."""

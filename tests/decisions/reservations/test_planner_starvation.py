@@ -163,6 +163,26 @@ def test_a_holder_is_tried_in_every_cycle_although_there_are_too_many_classes(mo
     assert world.state.ledger.get_live_placement("large") is not None
 
 
+@pytest.mark.parametrize(("names", "source"), [("large", "c1"), ("large", "c2"), ("g1 g2", "c1")])
+def test_a_pause_applies_in_every_cycle_although_there_are_too_many_classes(
+    names, source, monkeypatch
+):
+    world, size = GpuWorld(1, 0, 0), len(names.split())
+    world.start("endless", 2, "c1/n1")
+    world.create(names, gpus=8 // size, gang=size > 1)
+    world.create("next", gpus=7, source=source)
+    world.create("too-large", gpus=9)
+    world.wait(RESERVE_AFTER_S)
+    world.wait(PATIENCE_S)
+    assert (world.reserved, world.released) == ({}, [ReleaseCause.STALLED])
+
+    monkeypatch.setattr(placement, "MAX_CLASSES", 1)
+    for number in range(6):
+        # A placement advances the cycle number, which selects the classes.
+        world.create(f"small-{number}", gpus=0, source="c3")
+        assert not any(isinstance(event, NodesReserved) for event in world.settle())
+
+
 def test_a_displaced_holder_remembers_the_node_on_which_it_has_stalled():
     world = GpuWorld(2)
     world.start("six", 6, "c1/n1")
