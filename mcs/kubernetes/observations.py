@@ -153,11 +153,13 @@ def is_unschedulable(pod: Pod) -> bool:
     return bool(find_unschedulable_message(pod.status.conditions or ()))
 
 
-def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> ProxyObserved:
+def observe_proxy(
+    pod: Pod, keys: Keys, labels: Mapping[str, str] = {}, *, is_target: bool = True
+) -> ProxyObserved:
     """Return the observation of a proxy, with the facts that the scheduler needs to place it.
 
     The facts describe the pod that the user wrote. If that pod is invalid or too large for the log,
-    the observation reports the problem instead. `labels` are the labels of the pod's cluster.
+    the observation reports the problem instead. `labels` and `is_target` describe its cluster.
     """
     ended, ungated = get_phase(pod).ended, is_ungated(pod, keys)
     declared_group = parse_pod_group_leniently(pod, keys)
@@ -200,7 +202,7 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
             constraints=extract_scheduling_constraints(
                 user.pod.spec, user.pod.admitted_tolerations, rules
             ),
-            dependencies=_list_dependencies(pod, user.spec, keys, labels),
+            dependencies=_list_dependencies(pod, user.spec, keys, labels, is_target=is_target),
             group=add_node_conflict(group, pod, user.spec),
             pinned_to=_find_pinned_cluster(pod, keys),
             # Another webhook or a queue can add a cluster label to the pod's node selector after
@@ -208,10 +210,9 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
             may_stay=pod.spec.scheduler_name != SCHEDULER_NAME
             and not needs_cluster_labels(user.spec, labels),
         )
-        if overhead := user.pod.spec.overhead:
-            constraints = msgspec.structs.replace(
-                observed.constraints, overhead=parse_overhead(overhead)
-            )
+        if user.pod.spec.overhead:
+            overhead = parse_overhead(user.pod.spec.overhead)
+            constraints = msgspec.structs.replace(observed.constraints, overhead=overhead)
             observed = msgspec.structs.replace(observed, constraints=constraints)
     except (BadManifest, BadQuantity) as error:
         return msgspec.structs.replace(identity, problem=str(error)[:MAX_PROBLEM_LENGTH])
@@ -220,11 +221,14 @@ def observe_proxy(pod: Pod, keys: Keys, labels: Mapping[str, str] = {}) -> Proxy
 
 
 def _list_dependencies(
-    pod: Pod, user_spec: Json, keys: Keys, labels: Mapping[str, str]
+    pod: Pod, user_spec: Json, keys: Keys, labels: Mapping[str, str], *, is_target: bool
 ) -> tuple[Dependency, ...]:
     may_stay = pod.spec.scheduler_name != SCHEDULER_NAME
+    used = find_source_features(
+        pod, user_spec, keys, labels, may_stay=may_stay, is_target=is_target
+    )
     return (
-        *find_source_features(pod, user_spec, keys, labels, may_stay=may_stay).list_dependencies(),
+        *used.list_dependencies(),
         *list_pod_dependencies(user_spec),
         *list_task_result_dependencies(pod),
     )

@@ -15,6 +15,7 @@ from mcs.kubernetes.platforms import OPENSHIFT_UID_RANGE
 from mcs.kubernetes.pods.mirror_record import CopiedValueDigests
 from mcs.kubernetes.pods.scale_down import DELETION_COST
 from mcs.ports import Patch
+from tests.agent import test_controllers
 from tests.agent.local_wait.test_controller import GANG, Federation
 from tests.agent.test_controllers import DELEGATE
 from tests.support.members import KEYS
@@ -265,6 +266,17 @@ async def test_a_remote_pod_with_a_sidecar_gets_a_warning_and_outlives_its_opt_i
 
         assert "Istio sidecar" in list_events(world, "MayNotWorkRemotely")[0]
         assert (await world.delegate()).status.phase == "Running"
+
+
+async def test_a_pod_with_a_sidecar_leaves_a_source_that_is_no_target():
+    async with test_controllers.Federation().running() as world:
+        metadata = {"name": "a", "annotations": {KEYS.elect_annotation: ""}}
+        pod = {"metadata": metadata, "spec": {"containers": [SIDECAR]}}
+        await world.source.create(PODS, pod, namespace="default")
+
+        await eventually(world.delegate)
+
+        assert "Istio sidecar" in list_events(world, "MayNotWorkRemotely")[0]
 
 
 async def test_one_member_with_a_sidecar_keeps_its_gang_in_the_source():

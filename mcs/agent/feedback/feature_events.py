@@ -12,6 +12,7 @@ from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.source_features import find_source_features
 from mcs.names import SCHEDULER_NAME
 from mcs.runtime.pod_writes import get_pod_key
+from mcs.settings import TARGET
 
 KEPT_IN_SOURCE: Final = "KeptInSource"
 MAY_NOT_WORK_REMOTELY: Final = "MayNotWorkRemotely"
@@ -21,8 +22,10 @@ def record_feature_events(context: AgentContext, proxy: Pod) -> None:
     """Record why a new proxy stays in its source, or why it may fail in another cluster."""
     spec = msgspec.json.decode(proxy.origin.spec) if proxy.origin else None
     may_stay = proxy.spec.scheduler_name != SCHEDULER_NAME
-    labels = context.settings.all_labels
-    used = find_source_features(proxy, spec or {}, context.keys, labels, may_stay=may_stay)
+    labels, is_target = context.settings.all_labels, TARGET in context.settings.roles
+    used = find_source_features(
+        proxy, spec or {}, context.keys, labels, may_stay=may_stay, is_target=is_target
+    )
     for message in used.list_messages(context.keys):
         if used.keep_in_source:
             notice = ProxyNotice(type="Normal", reason=KEPT_IN_SOURCE, message=message)

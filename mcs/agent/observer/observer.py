@@ -92,6 +92,7 @@ class ClusterObserver:
         self.capacity = CapacityReporter(publisher, self.usage, clock, pools, labels or {})
         self.objects = ReferencedObjectReporter(publisher, objects) if objects is not None else None
         self._scale_ups = ScaleUpTracker(cluster, clock, pods, self._on_autoscaler_answer)
+        self._placements = placements
         self.proxies = None
         self._consent = ConsentReporter(publisher, cluster, clock) if source and relay else None
         if source:
@@ -120,7 +121,6 @@ class ClusterObserver:
         self._objects = objects
         self._devices = DeviceInformer(cluster, clock, nodes, pods)
         self._cluster_status = cluster_status
-        self._placements = placements
         self._every_s = resync_every_s
         # The channels that need a resync, each with the reason.
         self._requested: dict[str, str] = {}
@@ -224,6 +224,7 @@ class ClusterObserver:
     def _connect_proxy_reporter(
         self, proxies: ProxyReporter, preferences: NamespacePreferences | None
     ) -> None:
+        proxies.is_target = self._placements is not None
         proxies.is_awaiting_node = self._scale_ups.is_accepted
         if preferences is not None:
             proxies.defaults = preferences.get_defaults

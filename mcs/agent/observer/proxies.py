@@ -49,6 +49,7 @@ class ProxyReporter:
     Attributes:
         defaults: Returns the cluster preferences of a pod's namespace.
         is_awaiting_node: Returns whether an autoscaler is adding a node for the pod with a uid.
+        is_target: Whether the source is a target too.
     """
 
     def __init__(
@@ -63,6 +64,7 @@ class ProxyReporter:
     ) -> None:
         self.defaults: Callable[[Pod], tuple[Preference, ...]] = lambda _: ()
         self.is_awaiting_node: Callable[[str], bool] = lambda _: False
+        self.is_target = True
         self.missing = MissingObjectTracker(cluster, clock, self._republish)
         self.throttle = PerKeyRateLimiter(clock, self._republish, name="proxy changes")
         self._filter = ObservationChangeFilter(publisher, subjects.PROXY, self.throttle)
@@ -142,7 +144,7 @@ class ProxyReporter:
         return proxy.may_stay and proxy.pinned_to == self._pods.home
 
     def _build_observation(self, pod: Pod) -> ProxyObserved:
-        observed = observe_proxy(pod, self._keys, self._labels)
+        observed = observe_proxy(pod, self._keys, self._labels, is_target=self.is_target)
         if wants_target_identity(pod, self._keys):
             observed = msgspec.structs.replace(observed, uses_target_identity=True)
         # A member of a declared group is held until it is placed, so it could not use a node that

@@ -146,7 +146,9 @@ def admit_pod(
         patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys, trusted)
         warning = f"pod {name} is not elected: {away}, so it runs in this cluster if it fits"
         return PodAdmission(operations=patch, warnings=(warning,))
-    return _admit_as_proxy(pod, user_spec, keys, name, trusted, may_stay=may_stay, labels=labels)
+    return _admit_as_proxy(
+        pod, user_spec, keys, name, trusted, may_stay=may_stay, is_target=bool(home), labels=labels
+    )
 
 
 def _admit_as_proxy(
@@ -157,6 +159,7 @@ def _admit_as_proxy(
     trusted: Mapping[str, str],
     *,
     may_stay: bool,
+    is_target: bool,
     labels: Mapping[str, str],
 ) -> PodAdmission | PodRefusal:
     """Turn a new elected pod into a proxy, or refuse it if it is too large or has a bad group."""
@@ -170,16 +173,15 @@ def _admit_as_proxy(
         group = parse_pod_group(user_pod, keys)
     except BadGroup as error:
         return PodRefusal(message=f"pod {name}: {error}", code=INVALID)
-    used = find_source_features(user_pod, user_spec, keys, labels, may_stay=may_stay)
-    feature_warnings = tuple(used.list_messages(keys, f"pod {name}"))
     is_implied = get_dict(metadata, "annotations").get(keys.elect_annotation) in IMPLIED_VALUES
-    if (
-        used.keep_in_source
-        and is_implied
-        and group is None
-        and not (may_stay or needs_cluster_labels(user_spec, labels))
-    ):
-        # This cluster is not a target, so a pod whose user has not asked for mcs would never start.
+    # If this cluster is not a target, a pod can stay here only as an ordinary pod. That is right
+    # only for a pod whose user has not asked for mcs.
+    may_be_ordinary = is_implied and group is None and not needs_cluster_labels(user_spec, labels)
+    used = find_source_features(
+        user_pod, user_spec, keys, labels, may_stay=may_stay, is_target=is_target or may_be_ordinary
+    )
+    feature_warnings = tuple(used.list_messages(keys, f"pod {name}"))
+    if used.keep_in_source and not is_target:
         patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys, {})
         return PodAdmission(operations=patch, warnings=feature_warnings)
     wanted, aside = (add_gate(user_spec), {}) if may_stay else build_proxy_spec(user_spec)

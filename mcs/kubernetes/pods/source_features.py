@@ -157,7 +157,13 @@ class UsedFeatures(NamedTuple):
 
 
 def find_source_features(
-    pod: Pod, spec: Json, keys: Keys, cluster_labels: Mapping[str, str], *, may_stay: bool
+    pod: Pod,
+    spec: Json,
+    keys: Keys,
+    cluster_labels: Mapping[str, str],
+    *,
+    may_stay: bool,
+    is_target: bool = True,
 ) -> UsedFeatures:
     """Return the features of its source that a pod uses.
 
@@ -167,6 +173,7 @@ def find_source_features(
         keys: The annotation and label keys of mcs.
         cluster_labels: The labels of the pod's source.
         may_stay: Whether the pod can run in its source without a delegate.
+        is_target: Whether the source is a target too. If not, a proxy that stays would never start.
     """
     traits = _collect_traits(pod, spec, keys, may_stay=may_stay)
     features = tuple(
@@ -180,6 +187,7 @@ def find_source_features(
         return UsedFeatures()
     may_leave = (
         pinned_to
+        or not is_target
         or traits.annotations.get(keys.allow_remote_annotation) == "true"
         or excludes_cluster(spec, cluster_labels)
         # The pod must follow its owner, which already runs in another cluster.

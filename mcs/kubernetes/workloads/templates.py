@@ -100,6 +100,7 @@ class PodTemplate(NamedTuple):
         source: str,
         created: str,
         cluster_labels: Mapping[str, str] = {},
+        is_target: bool = True,
     ) -> list[ProxyObserved]:
         """Return the observations that the agent of `source` would report for the pods.
 
@@ -109,6 +110,7 @@ class PodTemplate(NamedTuple):
             source: The cluster in which the pods would be created.
             created: The creation time of the pods.
             cluster_labels: The labels of the source cluster.
+            is_target: Whether the source cluster is a target too.
 
         Raises:
             BadManifest: The pod template is invalid.
@@ -121,7 +123,9 @@ class PodTemplate(NamedTuple):
             # copies of a large template would not fit in memory.
             variant = self.get_variant(index)
             if not pods or variant is not self.get_variant(index - 1):
-                pod = self._observe_variant(variant, keys, source, cluster_labels)
+                pod = self._observe_variant(
+                    variant, keys, source, cluster_labels, is_target=is_target
+                )
             name = f"{self.name}#{number}"
             pods.append(msgspec.structs.replace(pod, uid=name, name=name, created=created))
         return pods
@@ -133,7 +137,13 @@ class PodTemplate(NamedTuple):
         return self.variants[index * len(self.variants) // self.pods]
 
     def _observe_variant(
-        self, variant: PodVariant, keys: Keys, source: str, cluster_labels: Mapping[str, str]
+        self,
+        variant: PodVariant,
+        keys: Keys,
+        source: str,
+        cluster_labels: Mapping[str, str],
+        *,
+        is_target: bool,
     ) -> ProxyObserved:
         metadata = {
             **self.metadata,
@@ -157,7 +167,7 @@ class PodTemplate(NamedTuple):
             overhead=parse_overhead(pod.spec.overhead or {}),
         )
         used = find_source_features(
-            pod, spec, keys, cluster_labels, may_stay=pinned in {"", source}
+            pod, spec, keys, cluster_labels, may_stay=pinned in {"", source}, is_target=is_target
         )
         proxy = ProxyObserved(
             uid=self.name,

@@ -92,6 +92,7 @@ def admit_pods(
         # `Z` of a real pod that was created earlier in the same second.
         created=format_iso_time(state.now_ns).partition(".")[0] + "Z",
         cluster_labels={CLUSTER_NAME_LABEL: source.name},
+        is_target=source.is_target,
     )
     first, reason = pods[0], source.explain_not_elected(template)
     priority = source.get_priority(template)

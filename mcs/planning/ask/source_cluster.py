@@ -70,6 +70,7 @@ class SourceCluster:
     Attributes:
         name: The name of the cluster.
         objects: The objects of the input.
+        is_target: Whether the cluster is a target too.
         is_known: Whether the state has the cluster's nodes and objects. Only targets report them.
         visible_namespaces: The only namespaces that the user may learn about, or None for all.
     """
@@ -86,7 +87,8 @@ class SourceCluster:
         self.name = name
         self.visible_namespaces = visible_namespaces
         member = state.membership.members[name]
-        self.is_known = "target" in member.roles and member.is_capacity_known
+        self.is_target = "target" in member.roles
+        self.is_known = self.is_target and member.is_capacity_known
         self._reported = state.objects
         self._has_elect_labels = state.schema >= SCHEMA_WITH_RESERVATIONS
         self.objects = objects or ManifestIndex()

@@ -17,6 +17,8 @@ ISTIO = {"initContainers": [{"name": "istio-proxy", "restartPolicy": "Always"}]}
 EKS_TOKEN = {"serviceAccountToken": {"audience": "pods.eks.amazonaws.com"}}
 EKS = {"volumes": [{"name": "v", "projected": {"sources": [EKS_TOKEN]}}]}
 GROUP = {"schedulingGroup": {"podGroupName": "g"}}
+RULE = {"topologyKey": CLUSTER_NAME_LABEL, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
+SPREAD = {"topologySpreadConstraints": [RULE]}
 SCC, SUBJECT = "openshift.io/scc", "security.openshift.io/validated-scc-subject-type"
 PERSONAL_SCC = {SCC: "anyuid", SUBJECT: "user"}
 
@@ -28,7 +30,8 @@ def build_pod(annotations=None, **spec):
 
 def review(pod, home="c1"):
     """Return the features that keep a pod in its source, and the warnings of the webhook."""
-    observed = observe_proxy(as_read(admitted(pod, home=home, labels=LABELS)), KEYS, LABELS)
+    proxy = as_read(admitted(pod, home=home, labels=LABELS))
+    observed = observe_proxy(proxy, KEYS, LABELS, is_target=bool(home))
     names = [item.name for item in observed.dependencies if item.kind == SOURCE_FEATURE]
     return names, " ".join(admit_pod(pod, KEYS, home=home, labels=LABELS).warnings)
 
@@ -92,8 +95,16 @@ def test_the_targets_identity_does_not_let_a_sidecar_leave():
     assert review(build_pod({KEYS.identity_annotation: "target"}, **EKS, **ISTIO))[0] == ["istio"]
 
 
-def test_in_a_source_that_is_no_target_a_sidecar_waits_but_a_pod_group_leaves():
-    assert review(build_pod(**ISTIO, **GROUP), home="")[0] == ["istio"]
+@pytest.mark.parametrize("fields", [{}, GROUP, SPREAD])
+def test_in_a_source_that_is_no_target_a_pod_that_its_user_elected_leaves_with_a_warning(fields):
+    names, warning = review(build_pod(**ISTIO, **fields), home="")
+
+    assert not names
+    assert "may not work in another cluster, because its Istio sidecar" in warning
+
+
+def test_a_pod_that_needs_a_delegate_stays_in_a_source_that_is_a_target():
+    assert review(build_pod(**ISTIO, **SPREAD))[0] == ["istio"]
 
 
 def test_in_a_source_that_is_no_target_an_elected_namespace_runs_the_pod_as_an_ordinary_pod():
