@@ -37,13 +37,13 @@ class Installation(FreshClusters):
         node = NodeOptions(pod_cgroups=True, snapshotter="overlayfs")
         super().__init__("c1", "c2", services=True, options={"c1": c1, "c2": c2}, node=node)
 
-    async def install(self):
+    async def install(self, *options):
         """Install mcs, and start a local and a remote server from each cluster."""
         for plane in self.planes.values():
             if plane.options.network_policies:
                 for namespace in "mcs-system", "mcs-system-stand-ins", "mcs-nats":
                     await deny_all_traffic(plane, namespace)
-        await self.succeed(INSTALL)
+        await self.succeed(" ".join([INSTALL, *options]))
         for name, plane in self.planes.items():
             await plane.apply(build_server(f"local-{name}", {}))
             await plane.apply(build_server(f"remote-{name}", build_remote_annotations(name)))
@@ -86,9 +86,9 @@ class Installation(FreshClusters):
 
 
 @contextmanager
-def run_installation(c1, c2):
+def run_installation(c1, c2, kind=Installation):
     """Start two clusters with these options, and install mcs."""
-    clusters = Installation(c1, c2)
+    clusters = kind(c1, c2)
     asyncio.run(clusters.__aenter__())
     try:
         asyncio.run(clusters.install())

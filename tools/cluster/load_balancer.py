@@ -20,8 +20,7 @@ class LoadBalancerController:
     """A context manager that serves a cluster's LoadBalancer Services at an address of this host.
 
     It runs in its own thread and event loop, because a cluster may outlive the event loop of the
-    test
-    that started it.
+    test that started it.
     """
 
     def __init__(self, api: Api, address: str) -> None:
@@ -64,14 +63,15 @@ class LoadBalancerController:
 
         for service_port in service["spec"]["ports"]:
             port: int = service_port["port"]
+            name: str = service_port.get("name", "")
 
             async def forward(
-                reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int = port
+                reader: asyncio.StreamReader, writer: asyncio.StreamWriter, name: str = name
             ) -> None:
                 # The end of the event loop cancels open connections, which must be closed too.
                 with contextlib.suppress(OSError, ApiError, asyncio.CancelledError):
                     await forward_connection(
-                        reader, writer, await self._find_endpoint(metadata), port
+                        reader, writer, *await self._find_endpoint(metadata, name)
                     )
                 writer.close()
 
@@ -80,8 +80,8 @@ class LoadBalancerController:
         status = {"loadBalancer": {"ingress": [{"ip": self._address}]}}
         await self._api.merge(f"{path}/status", {"status": status})
 
-    async def _find_endpoint(self, metadata: Object) -> str:
-        """Return the IP address of a ready pod of the Service.
+    async def _find_endpoint(self, metadata: Object, port_name: str) -> tuple[str, int]:
+        """Return the IP address and the target port of a ready pod of the Service.
 
         Raises:
             ConnectionRefusedError: The Service has no ready pod.
@@ -97,8 +97,8 @@ class LoadBalancerController:
                 continue
             for endpoint in endpoint_slice["endpoints"] or []:
                 if endpoint["conditions"]["ready"]:
-                    address: str = endpoint["addresses"][0]
-                    return address
+                    ports = {each["name"]: each["port"] for each in endpoint_slice["ports"]}
+                    return endpoint["addresses"][0], ports[port_name]
         raise ConnectionRefusedError(f"Service {metadata['name']} has no ready pod")
 
 

@@ -23,6 +23,7 @@ _DEBIAN_PACKAGES = {
     "git": "git",
     "java": "default-jre-headless",
     "mount": "mount",
+    "tinyproxy": "tinyproxy-bin",
     "zsh": "zsh",
 }
 
