@@ -16,7 +16,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.agent.peers.evictions import EvictionAdmissionHandler
 from mcs.agent.webhook.certificates import CertificateSecret
 from mcs.agent.webhook.implied_election import fetch_child_annotations, is_in_elected_namespace
-from mcs.agent.webhook.injected_values import fetch_injected_annotation
+from mcs.agent.webhook.injected_values import InjectedValueFetcher
 from mcs.agent.webhook.log_budget import EventLogRateLimiter
 from mcs.agent.webhook.queries import QueryAdmissionHandler
 from mcs.agent.webhook.registration import WebhookRegistration
@@ -159,6 +159,7 @@ def _build_pod_handlers(
 ) -> dict[str, ReviewHandler]:
     """Build the handlers that turn pods into proxies, by path (see `start_webhook`)."""
     keys, budget = Keys(settings.domain), EventLogRateLimiter(SystemClock(), webhook.log_budget)
+    injected_values = InjectedValueFetcher(cluster)
 
     async def admit(
         body: bytes,
@@ -175,7 +176,7 @@ def _build_pod_handlers(
             labels=await labels(),
             away=unavailable_reason,
             class_labels=await fetch_class_labels(cluster, body),
-            injected="" if is_exposed else await fetch_injected_annotation(cluster, body),
+            injected="" if is_exposed else await injected_values.fetch_annotation(body),
             imply=imply,
         )
 

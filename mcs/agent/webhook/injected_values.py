@@ -13,6 +13,7 @@ from mcs.kubernetes.admission.review_response import decode_review_request
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import LIMIT_RANGES, SERVICE_ACCOUNTS
 from mcs.kubernetes.objects.dependencies import DEFAULT_ACCOUNT
+from mcs.kubernetes.platforms import Platform
 from mcs.kubernetes.pods.admitted_identity import list_admitted_pull_secrets
 from mcs.kubernetes.pods.identity import get_account_name
 from mcs.kubernetes.pods.injected_values import InjectedValues, find_injected_resources
@@ -20,6 +21,7 @@ from mcs.kubernetes.pods.managed_fields import decode_written_fields
 from mcs.kubernetes.pods.user_pod import LIMIT_RANGER_ANNOTATION
 from mcs.names import is_namespace_name, is_object_name
 from mcs.ports import Cluster
+from mcs.runtime.platforms import read_platform
 
 _GKE_ACCOUNT: Final = "iam.gke.io/gcp-service-account"
 # A slow lookup must not make the whole webhook call time out.
@@ -27,49 +29,59 @@ _TIMEOUT_S: Final = 2.0
 _logger = logging.getLogger(__name__)
 
 
-async def fetch_injected_annotation(cluster: Cluster, body: bytes) -> str:
-    """Return the encoded `InjectedValues` of the pod in an AdmissionReview, or "" if it has none.
+class InjectedValueFetcher:
+    """A client that compares a new pod with its ServiceAccount and its namespace's LimitRanges."""
 
-    The result describes objects of the pod's namespace, so the review must be the API server's.
-    """
-    try:
-        request = decode_review_request(body)
-        if request.operation != "CREATE":
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._platform: Platform | None = None
+
+    async def fetch_annotation(self, body: bytes) -> str:
+        """Return the encoded `InjectedValues` of the pod in an AdmissionReview, if it has any.
+
+        The result describes objects of the pod's namespace, so only the API server may receive it.
+        """
+        try:
+            request = decode_review_request(body)
+            if request.operation != "CREATE":
+                return ""
+            async with asyncio.timeout(_TIMEOUT_S):
+                values = await self._fetch_values(request.namespace, request.object or {})
+        except (msgspec.DecodeError, UnicodeError, RecursionError, AttributeError, TypeError):
+            # `review_pod` responds to a malformed request.
             return ""
-        async with asyncio.timeout(_TIMEOUT_S):
-            values = await _fetch_injected_values(cluster, request.namespace, request.object or {})
-    except (msgspec.DecodeError, UnicodeError, RecursionError, AttributeError, TypeError):
-        # `review_pod` responds to a malformed request.
-        return ""
-    except (ClusterError, TimeoutError) as error:
-        _logger.warning(
-            "the ServiceAccount or the LimitRanges of a new pod cannot be read, so its delegate "
-            "may lack the pull secrets and requests that webhooks set: %s",
-            str(error) or "the API server did not respond in time",
+        except (ClusterError, TimeoutError) as error:
+            _logger.warning(
+                "the ServiceAccount or the LimitRanges of a new pod cannot be read, so its "
+                "delegate may lack the pull secrets and requests that webhooks set: %s",
+                str(error) or "the API server did not respond in time",
+            )
+            return ""
+        return "" if values == InjectedValues() else msgspec.json.encode(values).decode()
+
+    async def _fetch_values(self, namespace: str, pod: Json) -> InjectedValues:
+        metadata, spec = get_dict(pod, "metadata"), get_dict(pod, "spec")
+        written = decode_written_fields(msgspec.json.encode(metadata.get("managedFields"))).spec
+        account_name = get_account_name(spec)
+        if not (written and is_namespace_name(namespace) and is_object_name(account_name)):
+            return InjectedValues()
+        secrets = list_admitted_pull_secrets(spec, written)
+        account: Json = {}
+        # Outside GKE, most pods use a default account without an identity, and need no request.
+        if secrets or account_name != DEFAULT_ACCOUNT or await self._is_gke():
+            account = await self._cluster.read(SERVICE_ACCOUNTS, account_name, namespace=namespace)
+        own = {item.get("name") for item in get_list(account, "imagePullSecrets")}
+        resources: tuple[str, ...] = ()
+        if LIMIT_RANGER_ANNOTATION in get_dict(metadata, "annotations"):
+            listed = await self._cluster.list(LIMIT_RANGES, namespace=namespace)
+            ranges = [msgspec.json.decode(item.spec) or {} for item in listed.items]
+            resources = find_injected_resources(spec, written, ranges)
+        return InjectedValues(
+            pull_secrets=tuple(name for name in secrets if name not in own),
+            resources=resources,
+            gke_account=_GKE_ACCOUNT in get_dict(get_dict(account, "metadata"), "annotations"),
         )
-        return ""
-    return "" if values == InjectedValues() else msgspec.json.encode(values).decode()
 
-
-async def _fetch_injected_values(cluster: Cluster, namespace: str, pod: Json) -> InjectedValues:
-    metadata, spec = get_dict(pod, "metadata"), get_dict(pod, "spec")
-    written = decode_written_fields(msgspec.json.encode(metadata.get("managedFields"))).spec
-    account_name = get_account_name(spec)
-    if not (written and is_namespace_name(namespace) and is_object_name(account_name)):
-        return InjectedValues()
-    secrets = list_admitted_pull_secrets(spec, written)
-    account: Json = {}
-    # The default account rarely has a cloud identity, so most pods need no request.
-    if secrets or account_name != DEFAULT_ACCOUNT:
-        account = await cluster.read(SERVICE_ACCOUNTS, account_name, namespace=namespace)
-    own = {item.get("name") for item in get_list(account, "imagePullSecrets")}
-    resources: tuple[str, ...] = ()
-    if LIMIT_RANGER_ANNOTATION in get_dict(metadata, "annotations"):
-        listed = await cluster.list(LIMIT_RANGES, namespace=namespace)
-        ranges = [msgspec.json.decode(item.spec) or {} for item in listed.items]
-        resources = find_injected_resources(spec, written, ranges)
-    return InjectedValues(
-        pull_secrets=tuple(name for name in secrets if name not in own),
-        resources=resources,
-        gke_account=_GKE_ACCOUNT in get_dict(get_dict(account, "metadata"), "annotations"),
-    )
+    async def _is_gke(self) -> bool:
+        self._platform = self._platform or await read_platform(self._cluster)
+        return self._platform is Platform.GKE

@@ -75,6 +75,11 @@ _FEATURES: Final = (
     SourceFeature(
         "kuma", _describe_sidecar("Kuma"), lambda traits: "kuma-sidecar" in traits.containers
     ),
+    SourceFeature(
+        "osm",
+        _describe_sidecar("Open Service Mesh"),
+        lambda traits: "osm-init" in traits.containers,
+    ),
     SourceFeature("dapr", _describe_sidecar("Dapr"), lambda traits: "daprd" in traits.containers),
     # The name of Consul's container depends on its version and on the pod's services.
     SourceFeature(
@@ -104,6 +109,12 @@ _FEATURES: Final = (
             or "gcsfuse.csi.storage.gke.io" in traits.drivers
             or "iam.gke.io/gke-metadata-server-enabled" in (traits.pod.spec.node_selector or {})
         ),
+        _TARGET_IDENTITY,
+    ),
+    SourceFeature(
+        "azure-pod-identity",
+        _describe_identity("Azure pod-managed identity"),
+        lambda traits: "aadpodidbinding" in (traits.pod.metadata.labels or {}),
         _TARGET_IDENTITY,
     ),
     SourceFeature(

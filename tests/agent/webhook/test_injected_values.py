@@ -3,7 +3,9 @@
 import base64
 import json
 
-from mcs.agent.webhook.injected_values import fetch_injected_annotation
+import pytest
+
+from mcs.agent.webhook.injected_values import InjectedValueFetcher
 from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.kubernetes.kinds import LIMIT_RANGES, SERVICE_ACCOUNTS
 from mcs.kubernetes.observations import observe_proxy
@@ -23,7 +25,10 @@ async def admit(resources=None, secrets=(), account="app", account_annotations=N
         (SERVICE_ACCOUNTS, {"imagePullSecrets": [{"name": "own"}]}),
         (LIMIT_RANGES, {"spec": {"limits": [{"type": "Container", **DEFAULTS}]}}),
     ):
-        metadata = {"name": "app", "annotations": account_annotations or {}}
+        metadata = {
+            "name": "default" if account == "default" else "app",
+            "annotations": account_annotations or {},
+        }
         await cluster.create(kind, {"metadata": metadata, **fields}, namespace="default")
     written = {"f:spec": {"f:containers": {'k:{"name":"main"}': {"f:name": {}}}}}
     pod = {
@@ -40,7 +45,8 @@ async def admit(resources=None, secrets=(), account="app", account_annotations=N
     request = {"uid": "1", "operation": "CREATE", "namespace": "default", "object": pod}
     body = json.dumps({"request": request}).encode()
 
-    _, answer = review_pod(body, KEYS, injected=await fetch_injected_annotation(cluster, body))
+    injected = await InjectedValueFetcher(cluster).fetch_annotation(body)
+    _, answer = review_pod(body, KEYS, injected=injected)
 
     patch = json.loads(base64.b64decode(json.loads(answer)["response"]["patch"]))
     return as_read(patched(pod, patch, Patch.JSON))
@@ -50,8 +56,12 @@ async def get_sent_spec(resources=None, **fields):
     return reconstruct_user_pod(await admit(resources, **fields), KEYS).spec
 
 
-async def test_an_account_with_a_gke_identity_keeps_its_pod_in_the_source():
-    proxy = await admit(account_annotations={"iam.gke.io/gcp-service-account": "a@example.com"})
+@pytest.mark.parametrize("account", ["app", "default"])
+async def test_an_account_with_a_gke_identity_keeps_its_pod_in_the_source(account, monkeypatch):
+    monkeypatch.setattr("mcs.testing.api_server.cluster.VERSION", "v1.34.1-gke.100")
+    annotations = {"iam.gke.io/gcp-service-account": "a@example.com"}
+
+    proxy = await admit(account=account, account_annotations=annotations)
 
     assert [item.name for item in observe_proxy(proxy, KEYS).dependencies] == [
         "gke-workload-identity"

@@ -23,8 +23,8 @@ SCC, SUBJECT = "openshift.io/scc", "security.openshift.io/validated-scc-subject-
 PERSONAL_SCC = {SCC: "anyuid", SUBJECT: "user"}
 
 
-def build_pod(annotations=None, **spec):
-    metadata = {"name": "a", "annotations": ELECTED | (annotations or {})}
+def build_pod(annotations=None, labels=None, **spec):
+    metadata = {"name": "a", "labels": labels or {}, "annotations": ELECTED | (annotations or {})}
     return {"metadata": metadata, "spec": {"containers": [{"name": "main"}], **spec}}
 
 
@@ -42,6 +42,8 @@ def review(pod, home="c1"):
         ("istio", ISTIO),
         ("linkerd", {"containers": [{"name": "linkerd-proxy"}]}),
         ("kuma", {"containers": [{"name": "kuma-sidecar"}]}),
+        ("osm", {"initContainers": [{"name": "osm-init"}]}),
+        ("azure-pod-identity", {"labels": {"aadpodidbinding": "a"}}),
         ("dapr", {"containers": [{"name": "daprd"}]}),
         ("consul", {"annotations": {"consul.hashicorp.com/connect-inject-status": "injected"}}),
         ("load-balancer", {"readinessGates": [{"conditionType": "target-health.elbv2.k8s.aws/a"}]}),
