@@ -36,7 +36,7 @@ def federation(tmp_path_factory):
     layer = tmp_path_factory.mktemp("image") / "tool.tar"
     tool = build_entry("bin/tool", Path(__file__).with_name("reproduction_tool.sh").read_bytes())
     layer.write_bytes(build_layer([tool, *list_host_program_entries(["curl"], "usr/bin")]))
-    node = NodeOptions(programs={IMAGE: layer}, snapshotter="overlayfs")
+    node = NodeOptions(programs={IMAGE: layer})
     made = Federation("source", TARGET, roles={"source": "--source"}, node=node, relays=True)
     names = [name for build in WORKLOADS.values() for name in list_namespaces(build())]
     patterns = {"flytesnacks-*" if "flytesnacks" in name else name for name in names} - {"default"}

@@ -34,7 +34,7 @@ class Installation(FreshClusters):
     """The clusters `c1` and `c2`, each of which is a source and a target."""
 
     def __init__(self, c1, c2):
-        node = NodeOptions(pod_cgroups=True, snapshotter="overlayfs")
+        node = NodeOptions(pod_cgroups=True)
         super().__init__("c1", "c2", services=True, options={"c1": c1, "c2": c2}, node=node)
 
     async def install(self, *options):

@@ -5,7 +5,9 @@ Images come from `tools.cluster.registry`, which serves an image for any name. C
 """
 
 import json
+import subprocess
 import sys
+import tempfile
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -74,8 +76,7 @@ class NodeOptions:
         reserved: Resources that are not allocatable (`systemReserved`), such as `{"cpu": "1"}`.
         pod_cgroups: Whether each pod gets a cgroup below that of the machine. Without such a
             cgroup, an in-place resize crashes the kubelet.
-        snapshotter: containerd's snapshotter. `native` works on every file system, but copies the
-            image for each container. `overlayfs` is much faster for large images.
+        snapshotter: containerd's snapshotter, or "" for the fastest one that works on this host.
         registry_module: The Python module that serves the images.
         kubelet_settings: Fields of the KubeletConfiguration that override those of this module.
     """
@@ -83,7 +84,7 @@ class NodeOptions:
     programs: Mapping[str, Path] = field(default_factory=dict)
     reserved: Mapping[str, str] = field(default_factory=dict)
     pod_cgroups: bool = False
-    snapshotter: str = "native"
+    snapshotter: str = ""
     registry_module: str = registry.__name__
     kubelet_settings: Mapping[str, object] = field(default_factory=dict)
 
@@ -122,8 +123,9 @@ def define_node_processes(
     folder = machine.folder
     mirror = f"http://{machine.address}:{_REGISTRY_PORT}"
     containerd_config = folder / "containerd.toml"
+    snapshotter = options.snapshotter or _choose_snapshotter(folder)
     containerd_config.write_text(
-        _CONTAINERD.format(folder=folder, cni=_CNI, socket=_SOCKET, snapshotter=options.snapshotter)
+        _CONTAINERD.format(folder=folder, cni=_CNI, socket=_SOCKET, snapshotter=snapshotter)
     )
     if options.pod_cgroups:
         _create_root_cgroup(machine)
@@ -182,6 +184,15 @@ def _build_cni_config(machine: Machine) -> Object:
     }
     plugins = [{"type": "ptp", "ipam": addresses}]
     return {"cniVersion": "0.4.0", "name": "pods", "plugins": plugins}
+
+
+def _choose_snapshotter(folder: Path) -> str:
+    """Return `overlayfs` if the folder supports it, because `native` copies the whole image."""
+    with tempfile.TemporaryDirectory(dir=folder) as trial:
+        script = "mkdir a b c; mount -t overlay overlay -o lowerdir=a,upperdir=b,workdir=c a"
+        command = ["unshare", "--mount", "sh", "-c", script]
+        result = subprocess.run(command, cwd=trial, capture_output=True, check=False)
+    return "native" if result.returncode else "overlayfs"
 
 
 def _create_root_cgroup(machine: Machine) -> None:

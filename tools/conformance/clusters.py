@@ -31,7 +31,6 @@ NAMESPACE_LABELS = {
 
 _NODE = NodeOptions(
     pod_cgroups=True,
-    snapshotter="overlayfs",
     registry_module=images.__name__,
     # Many tests wait until a volume follows its ConfigMap, which takes up to one sync period.
     kubelet_settings={"syncFrequency": "10s", "maxPods": 120},
