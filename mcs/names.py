@@ -122,7 +122,7 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def allow_remote_annotation(self) -> str:
-        """The annotation whose value `true` lets a pod leave a source whose features it uses."""
+        """The annotation that lets a pod run remotely although it uses a feature of its source."""
         return self.key("allow-remote")
 
     @property

@@ -190,11 +190,15 @@ def _confirm_join(
     *,
     is_explicit: bool,
 ) -> None:
-    """Stop if the default folder may be left over from a federation that the user did not mean."""
+    """Require confirmation before clusters join the federation of the default credentials folder.
+
+    That folder may be left over from an earlier installation.
+    """
     names = ", ".join(site.name for site in sites)
     federation = f"the existing federation of {', '.join(folder.list_clusters())}"
-    # Scripts add clusters without a terminal. However, other clusters can rarely reach a NATS
-    # server in kind, so such a folder is most likely from the quickstart.
+    # Without a terminal, the default answer is yes, so that scripts can add clusters. The exception
+    # is a NATS server in kind when the new clusters are not kind clusters. They can rarely reach
+    # that server, so the folder is most likely left over from the quickstart.
     is_trial = folder.server_kube_context.startswith("kind-") and not any(
         site.context.startswith("kind-") for site in sites
     )

@@ -95,7 +95,8 @@ def init(
     update_credentials_folder(
         folder,
         is_running=exists,
-        # Without names, the command only changes the address, so removed members stay removed.
+        # If the command only changes the address and names no clusters, it must not restore members
+        # that were removed.
         add=list_initial_members(clusters) if clusters or not (exists and hosts) else (),
         server_hosts=hosts,
         port=port or (None if has_other_server else url.port) or PORT,

@@ -73,7 +73,7 @@ def build_network_policy(
 
 
 def build_stand_in_network_policy(settings: DeploymentSettings) -> Json:
-    """Build the NetworkPolicy that keeps stand-in pods reachable beside a default-deny policy.
+    """Build the NetworkPolicy that keeps stand-in pods reachable despite a default-deny policy.
 
     Any client may connect, because the relay applies the NetworkPolicies of each remote pod.
     """

@@ -17,7 +17,8 @@ _NATS_ONLY_COMMANDS: Final = {"scheduler", "query-server", "ui"}
 PRIORITY_CLASS: Final = "system-cluster-critical"
 """The PriorityClass of mcs, which must keep running when workloads fill the cluster.
 
-A new class would offer the same priority to users who may not use the built-in class.
+mcs defines no class of its own, because users could use that class to bypass the cluster's
+restrictions on the built-in class.
 """
 POD_PLACEMENT: Final[Json] = {
     "nodeSelector": {"kubernetes.io/os": "linux"},

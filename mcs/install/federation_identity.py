@@ -30,7 +30,7 @@ _SECRETS: Final = {SERVER_SECRET: SERVER_NAMESPACE, _AGENT_SECRET: NAMESPACE}
 
 
 async def compare_credentials(site: InstallationSite, folder: CredentialsFolder) -> dict[str, bool]:
-    """Return whether each NATS Secret that a cluster has is from `folder`, by the Secret's name."""
+    """Map the name of each NATS Secret in a cluster to whether it contains the CA of `folder`."""
     own = (folder.path / CA).read_bytes().strip() if folder.exists() else b""
     matches = {}
     for name, namespace in _SECRETS.items():
@@ -40,7 +40,7 @@ async def compare_credentials(site: InstallationSite, folder: CredentialsFolder)
 
 
 async def _check_membership(site: InstallationSite, folder: CredentialsFolder) -> bool:
-    """Return whether a cluster has credentials from `folder`, as opposed to none.
+    """Return True if a cluster has credentials from `folder`, and False if it has none.
 
     Raises:
         BadSettings: The cluster has the credentials of another federation, or revoked ones.
@@ -75,7 +75,7 @@ def _check_not_revoked(site: InstallationSite, folder: CredentialsFolder) -> Non
 
 
 async def check_federation(sites: Sequence[InstallationSite], folder: CredentialsFolder) -> bool:
-    """Return whether the clusters would join an existing federation that knows none of them.
+    """Return whether the folder has an existing federation to which all of `sites` are new.
 
     Raises:
         BadSettings: A cluster belongs to another federation, or the folder's federation is gone.

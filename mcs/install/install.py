@@ -75,7 +75,7 @@ async def install(
     This is idempotent: objects that are already correct are not changed. Installed settings that
     the options do not name are kept.
 
-    If the folder belongs to a federation that knows none of the clusters, `confirm_join` is called
+    If all of the clusters are new to the folder's existing federation, `confirm_join` is called
     before anything changes. It raises an exception to stop the installation.
 
     Raises:
@@ -291,8 +291,9 @@ async def _install_site(
 ) -> None:
     await create_namespaces(site, [*options.open, *options.shared])
     namespaces = [each for each in objects if each["kind"] == "Namespace"]
-    # These namespaces record their grants, so they come last. If the command failed between such a
-    # namespace and its RoleBinding, the next run would treat the RoleBinding as revoked.
+    # Apply the opened namespaces last, because their annotation records the granted access. If the
+    # command failed after writing that annotation but before creating the RoleBinding, the next run
+    # would treat the RoleBinding as revoked.
     names = {*options.open, *options.shared}
     opened = [each for each in namespaces if get_dict(each, "metadata")["name"] in names]
     others = [each for each in (*namespaces, *secrets, *objects) if each not in opened]

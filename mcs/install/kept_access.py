@@ -24,7 +24,7 @@ _EXEC_GRANT: Final = f"rolebinding/{EXEC_ROLE}"
 async def keep_namespace_access(
     site: InstallationSite, objects: list[Json], name: str, earlier_clusters: Collection[str]
 ) -> list[str]:
-    """Edit `objects` so that they give each consent of a namespace only once, and return warnings.
+    """Edit `objects` so that they do not restore revoked namespace access. Return warnings.
 
     Args:
         site: The cluster.
@@ -64,8 +64,8 @@ def _list_earlier_grants(stored: Json, current: Json, clusters: Collection[str])
     annotations = get_dict(get_dict(stored, "metadata"), "annotations")
     if GRANTED_ANNOTATION in annotations:
         return set(str(annotations[GRANTED_ANNOTATION]).split())
-    # Older versions kept no record. If one of them opened the namespace, a missing label may have
-    # been revoked, so only clusters that join now get a label.
+    # Older versions of mcs did not write the annotation. If such a version opened the namespace, an
+    # administrator may have removed labels since then, so only new clusters get a label.
     own = {
         key
         for key in current
@@ -88,7 +88,8 @@ async def keep_query_access(site: InstallationSite, objects: list[Json]) -> list
     if stored := await site.read_if_exists(get_kind_of_manifest(binding), QUERIES_ROLE):
         binding["subjects"] = stored.get("subjects", [])
         return []
-    # Without the role, the cluster has a version of mcs that had no queries.
+    # A missing binding counts as revoked only if its ClusterRole exists. Otherwise, the installed
+    # version of mcs predates queries.
     roles = get_kind_of_manifest(binding | {"kind": "ClusterRole"})
     if AGENT_APP in site.deployments and await site.read_if_exists(roles, QUERIES_ROLE):
         objects.remove(binding)

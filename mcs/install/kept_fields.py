@@ -1,8 +1,9 @@
 """Keeps the changes that administrators and platforms have made to the defaults of mcs.
 
 Server-side apply leaves added fields alone, but overwrites every field of a manifest. That repairs
-the fields on which mcs depends, such as RBAC rules. The fields in this module are only defaults, so
-a manifest takes over their changed values. An unchanged default follows the version of mcs.
+the fields on which mcs depends, such as RBAC rules. The fields in this module are only defaults. If
+someone has changed such a field, its value is copied from the cluster into the manifest. Otherwise,
+the field gets the default of the mcs version that is being installed.
 """
 
 from __future__ import annotations
@@ -19,10 +20,13 @@ from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import NETWORK_POLICIES
 
 DEFAULTS_ANNOTATION: Final = "multicluster-scheduler/default-fields"
-"""The annotation that distinguishes a removed field from one that an older version never set."""
+"""The annotation that lists the fields for which mcs has set a default.
+
+It distinguishes a field that someone removed from a field that an older version never set.
+"""
 FIELD_MANAGER: Final = "mcs"
 
-# In a path, the step after a list is the name of an item.
+# A path is the sequence of keys that leads to a field. A list item is selected by its name.
 _Path = tuple[str, ...]
 _POD: Final = ("spec", "template", "spec")
 _SPEC_FIELDS: Final = {
@@ -42,7 +46,8 @@ _CONTAINER_FIELDS: Final = {
     "Deployment": _PROBES,
     "StatefulSet": (*_PROBES, "image", "args", "resources.requests", "resources.limits"),
 }
-# The versions that wrote no `DEFAULTS_ANNOTATION` set these fields.
+# If an object lacks `DEFAULTS_ANNOTATION`, it is from an older version of mcs that set these
+# fields.
 _FIRST_DEFAULTS: Final = " ".join((*_PROBES, "limits", "maxUnavailable", "ingress"))
 _WEBHOOKS: Final = "MutatingWebhookConfiguration"
 
@@ -132,7 +137,7 @@ async def _keep_egress_limits(site: InstallationSite, spec: Json, stored: Json) 
 
 
 def _keep_platform_exclusions(manifest: Json, stored: Json) -> None:
-    """Keep what a platform has added to the selectors of webhooks, which it would add again."""
+    """Keep a platform's additions to webhook selectors, because the platform would restore them."""
     for webhook in get_list(manifest, "webhooks"):
         for field in webhook.keys() & {"namespaceSelector", "objectSelector"}:
             path = ("webhooks", str(webhook["name"]), field)

@@ -153,7 +153,7 @@ def configure_nats_connection(
     recorded = (model.metadata.annotations if model else None) or {}
     annotations = get_dict(metadata, "annotations")
     annotations[_NATS_URL_ANNOTATION] = url["value"]
-    # An administrator's URL, such as a wss:// URL, applies until NATS gets another address.
+    # Keep a URL that an administrator set, such as a wss:// URL, until the address of NATS changes.
     if recorded.get(_NATS_URL_ANNOTATION) == url["value"]:
         url["value"] = read_literal_variables(model).get("MCS_NATS", url["value"])
     before = recorded.get(_PROXY_ANNOTATION, "")

@@ -133,7 +133,8 @@ async def install_nats_server(
     if folder.url != previous_url and (others := sorted({*folder.list_clusters()} - {*names})):
         progress.warn(f"NATS has a new address, so run `mcs install` for {', '.join(others)} too")
     if not previous_url:
-        # If the server fails to start, the folder must not look like one from `mcs nats init`.
+        # Record the server's cluster before starting the server. After a failed start, the folder
+        # would otherwise look as if `mcs nats init` had created it.
         folder.save_server_location(site.context, "")
     await _start_server(site, folder, progress)
     # If this machine cannot reach the server directly, commands use port forwarding instead.
@@ -177,7 +178,7 @@ def _is_ip_address(host: str) -> bool:
 def _list_needed_members(
     folder: CredentialsFolder, clusters: Sequence[str], *, ui: bool
 ) -> list[NatsMember]:
-    """Return the members to create. A removed auditor returns only if the web UI needs it."""
+    """Return the members to create. A removed auditor is recreated only for the web UI."""
     members = list_initial_members(clusters)
     if ui or not folder.exists():
         return members

@@ -27,7 +27,10 @@ _POLL_S: Final = 3.0
 async def warn_about_platforms_afterwards(
     sites: Sequence[InstallationSite], progress: InstallProgress
 ) -> AsyncIterator[None]:
-    """Show the warnings after the block, even if it raises `NotReady`, which they may explain."""
+    """Show the platform warnings when the context exits.
+
+    The warnings also appear after a `NotReady` error, because they may explain that error.
+    """
     failure = None
     try:
         yield

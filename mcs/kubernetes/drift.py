@@ -44,16 +44,16 @@ def contains(stored: object, wanted: object) -> bool:
 
 
 def _contains_expressions(stored: Sequence[Json], wanted: Sequence[Json]) -> bool:
-    """Return whether a selector has the wanted expressions, and otherwise only a platform's."""
+    """Return whether the stored and wanted expressions match, ignoring platform exclusions."""
     own = [each for each in stored if each in wanted or not _is_platform_exclusion(each, wanted)]
     return len(own) == len(wanted) and all(any(contains(a, b) for a in own) for b in wanted)
 
 
 def _is_platform_exclusion(expression: Json, wanted: Sequence[Json]) -> bool:
-    """Return whether an added expression can be a platform's protection of its own objects.
+    """Return whether a platform may have added an expression to exclude its own objects.
 
-    An exclusion by a label that mcs selects is not, and neither is one that names a namespace of
-    users.
+    An expression does not qualify if it excludes a user's namespace, or if it uses a label key that
+    is already in the selector of mcs.
     """
     if expression.get("operator") not in _EXCLUDING_OPERATORS:
         return False

@@ -42,7 +42,8 @@ CONNECT_TIMEOUT_S: Final = 4.0
 # The delay before a test is repeated. It also gives the network plugin time to apply a new policy.
 RETEST_DELAY_S: Final = 2.0
 WORKERS: Final = 32
-# The relay does not know its own address. These placeholders match only an `ipBlock` for everyone.
+# The relay does not know its own address. These placeholders match only an `ipBlock` that covers
+# all addresses.
 _UNKNOWN_IPV4: Final = "0.0.0.0"
 _UNKNOWN_IPV6: Final = "::"
 

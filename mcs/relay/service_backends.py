@@ -101,7 +101,7 @@ class BackendChooser:
         # A pod with the host's network counts as an address, and has no policies of its own.
         pods = [named] if named else self._pods.list_at(address)
         servers: list[PodIdentity | None] = [pod for pod in pods if not pod.has_host_network]
-        # A dual-stack client would connect from its address in the family of the backend.
+        # For a dual-stack client, use the address that has the same IP family as the backend.
         own = (each for each in client.addresses if (":" in each) == (":" in address))
         origin = self._describe(client, next(own, ""))
         for server in servers or [None]:

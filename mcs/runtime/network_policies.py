@@ -85,7 +85,8 @@ class NetworkPolicyAuthorizer:
         """Return whether NetworkPolicies let the client at `address` connect to a proxy's port.
 
         `names` are the names of that container port, which a policy may use instead of the number.
-        The API server finds a dual-stack client only by its `primary_address`.
+        For a dual-stack client, pass its `status.podIP` as `primary_address`, because the API
+        server can look up a pod only by that address.
         """
         pod = self.describe_pod("", proxy.metadata.namespace, proxy.metadata.labels or {})
         if not select_isolating_policies(self.get_policies(pod.namespace), pod.labels):

@@ -20,7 +20,7 @@ from mcs.ports import Cluster
 from mcs.runtime.pod_writes import patch_pod
 
 MAX_SINGLE_WRITES: Final = 32
-"""The most keys of a refused patch that get their own request. Further keys count as refused."""
+"""The maximum number of keys to retry one by one after a refusal. The rest count as refused."""
 
 
 def may_be_refusal(error: ClusterError) -> bool:

@@ -8,7 +8,7 @@ from mcs.ports import Cluster
 
 
 async def read_platform(cluster: Cluster) -> Platform:
-    """Return the platform of a cluster, which needs the permission to get `kube-system`."""
+    """Return the platform of a cluster. The client must be allowed to get `kube-system`."""
     metadata = (await cluster.get(NAMESPACES, "kube-system")).metadata
     return detect_platform(
         await cluster.version(),

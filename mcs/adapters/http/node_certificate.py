@@ -97,8 +97,9 @@ class NodeCertificate:
 def parse_requested_address(request_pem: bytes) -> str:
     """Return the IP address in a request of `NodeCertificate`, or "" for any other request.
 
-    The signer uses another parser, which might find names that this parser overlooks. Apart from
-    its public key, the request must therefore equal a request for that address byte for byte.
+    The signer uses a different parser, which might find subject names that this parser overlooks.
+    This function therefore builds the expected request for the address, and requires both requests
+    to be identical except for their public keys.
     """
     try:
         request = x509.load_pem_x509_csr(request_pem)

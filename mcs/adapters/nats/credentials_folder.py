@@ -218,7 +218,7 @@ class CredentialsFolder:
         return [host for host in hosts if host not in SERVER_HOSTS]
 
     def describe_fresh_start(self) -> str:
-        """Return the advice for a user who did not mean the federation of this folder."""
+        """Return advice on how to start a new federation instead of using this folder."""
         return f"To start a new federation, move {self.path} away, or choose another --nats-dir."
 
     def update(

@@ -365,7 +365,8 @@ class _FirstConnectGuard:
             self._fatal.set_result(BadSettings(remedy))
         elif "authorization" in str(error).lower() and not isinstance(error, OSError):
             # The server reported an authorization error. nats-py has no exception class for this
-            # error, so the condition above checks the error's text. An OSError is from a proxy.
+            # error, so the condition above checks the error's text. An OSError with that text comes
+            # from a network proxy, not from NATS.
             remedy = (
                 f"NATS at {url} rejected the credentials: check them, or run `mcs nats add` to "
                 "add this cluster and reload the server"

@@ -1,6 +1,6 @@
 """Opens a connection to NATS by whichever path the network and the server allow.
 
-There are two choices, and neither needs an option:
+The client detects two properties of the connection automatically:
 
 - The connection is direct, or it goes through the proxy in `HTTPS_PROXY`. A direct connection is
   preferred, because some platforms set that variable in every pod, and many proxies allow only
@@ -8,7 +8,8 @@ There are two choices, and neither needs an option:
 - The server sends its greeting before the TLS handshake, or it expects the handshake first, as a
   server behind an SNI router must.
 
-The second alternative starts if the first one fails or is slow, and the first greeting wins.
+In both cases, the client tries the second alternative if the first one fails or is slow. It uses
+the connection on which the server's greeting arrives first.
 """
 
 from __future__ import annotations
@@ -142,7 +143,7 @@ async def open_transport(
     try:
         proxy = _find_proxy(uri)
     except BadSettings as invalid:
-        # An invalid variable must not prevent a direct connection.
+        # An invalid proxy variable must not prevent a direct connection.
         try:
             return await open_through(None)
         except OSError as error:
@@ -167,7 +168,7 @@ async def close_transport(transport: NatsTransport) -> None:
 
 
 def describe_connection_error(error: BaseException | None) -> str:
-    """Return why a connection failed. Unlike the text of a timeout, the result is never empty."""
+    """Return why a connection failed, even for a timeout error that has no message."""
     if error is None or isinstance(error, TimeoutError):
         return "no response"
     if isinstance(error, ConnectionRefusedError):
@@ -226,7 +227,10 @@ async def _race(
     other: _Attempt,
     explain: Callable[[BaseException, BaseException], BaseException],
 ) -> NatsTransport:
-    """Return the transport that opens first, or raise what `explain` makes of the two errors."""
+    """Return the transport that opens first.
+
+    If both attempts fail, `explain` receives their errors and returns the exception to raise.
+    """
     tasks = [asyncio.create_task(preferred())]
 
     def list_opened() -> list[NatsTransport]:

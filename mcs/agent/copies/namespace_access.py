@@ -34,7 +34,7 @@ RETRY_S: Final = 2.0
 # This is the retry delay after a Forbidden error. The agent has to keep retrying, because
 # Kubernetes does not notify it when the missing permission is granted.
 FORBIDDEN_RETRY_S: Final = 300.0
-# The time for writes that are in flight to arrive, before a disabled namespace is cleaned up.
+# The cleanup of a disabled namespace waits this long, so that writes in flight can finish.
 CLEANUP_DELAY_S: Final = 1.0
 # After this time, the agent gives up its access even if the cleanup keeps failing.
 CLEANUP_TIMEOUT_S: Final = 60.0

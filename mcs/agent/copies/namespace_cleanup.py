@@ -1,8 +1,9 @@
 """The cleanup of a namespace before the agent gives up its access to that namespace.
 
-Pods keep running after their namespace has lost the label that enables mcs. An object that such
-pods use gets them as its owners, so Kubernetes deletes the object after the last of them. All other
-objects of mcs are deleted at once. A Secret with tokens is always owned by its delegate.
+Pods keep running after their namespace has lost the label that enables mcs. The agent makes these
+pods the owners of the objects that they use, so Kubernetes deletes each object when its last pod is
+gone. All other objects of mcs are deleted at once. A Secret with tokens is always owned by its
+delegate.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from mcs.kubernetes.status.reachability import service_selector_matches
 from mcs.names import Keys, is_virtual_node_name
 from mcs.ports import Cluster
 
-# This many owners fit beside the largest Secret within the size limit of etcd.
+# With this many owner references, even the largest Secret stays within the size limit of etcd.
 MAX_OWNERS: Final = 1000
 
 _logger = logging.getLogger(__name__)
@@ -95,7 +96,7 @@ class NamespaceCleaner:
         try:
             slices = await self._cluster.list(ENDPOINT_SLICES, namespace=namespace, labels=labels)
         except Forbidden:
-            # Only a source has a gateway, and the permission for its slices.
+            # Only a source has a gateway, so other agents may not list EndpointSlices.
             return
         selectors = {item.metadata.name: item.spec.selector for item in services}
         for metadata in (each.metadata for each in slices.items):
@@ -114,7 +115,10 @@ class NamespaceCleaner:
         return owner is not None and owner.source == source
 
     def _uses(self, pod: Pod, key: CopyKey) -> bool:
-        """Return whether a pod uses a copy. A delegate with an invalid list may use any copy."""
+        """Return whether a pod uses a copy.
+
+        A delegate with an invalid copies annotation counts as using every copy from its source.
+        """
         annotation = (pod.metadata.annotations or {}).get(self._keys.copies_annotation, "")
         used = decode_copies_annotation(annotation)
         is_listed = used is None or (key.kind, key.name) in {

@@ -305,8 +305,8 @@ class ServiceCopyController:
                 self._queue.add_after(source, DEBOUNCE_S)
         else:
             manifest = build_service_copy(key.name, spec, source, self._keys)
-            # The annotation reveals fields that the original has lost, which the stored spec cannot
-            # distinguish from the additions of a webhook.
+            # An extra field in the stored spec may have been added by a webhook, or removed from
+            # the original Service. The last-applied annotation detects the second case.
             applied = get_dict(get_dict(manifest, "metadata"), "annotations")[LAST_APPLIED]
             if cached.last_applied == applied and contains(cached.spec, spec):
                 return

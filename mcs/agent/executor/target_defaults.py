@@ -24,7 +24,7 @@ def prefer_ids_of_target(spec: Json, user_pod: str, namespace: Namespace | None)
 async def add_pull_secrets_of_target(
     cluster: Cluster, placement: Placement, spec: Json, user_pod: str
 ) -> None:
-    """Add the pull secrets of the target's account to those that a source's webhook injected.
+    """Add the target ServiceAccount's pull secrets if a webhook in the source injected others.
 
     Kubernetes adds the secrets of a ServiceAccount only to a pod that has no pull secrets.
 

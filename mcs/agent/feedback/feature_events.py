@@ -1,4 +1,4 @@
-"""The Events about the features of its source that a pod uses, such as a service mesh."""
+"""Events that report a pod's use of a source cluster feature, such as a service mesh."""
 
 from __future__ import annotations
 

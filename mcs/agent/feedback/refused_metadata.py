@@ -1,4 +1,4 @@
-"""The back-off for the labels and annotations of delegates that the source refused on proxies."""
+"""Back-off for copying a delegate's labels and annotations after the source has refused them."""
 
 from __future__ import annotations
 

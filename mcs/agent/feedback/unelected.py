@@ -103,7 +103,7 @@ class UnelectedPodReporter:
     async def _remove_finalizer(self, pod: Pod) -> bool:
         """Remove the mcs finalizer, which would block deletion. Return False to request a retry."""
         meta = pod.metadata
-        # Without its finalizer, the pod would look like a pod to adopt after the agent restarts.
+        # Mark the pod as local, or a restarted agent would adopt it once the finalizer is gone.
         mark = {self._keys.force_local_annotation: "true"}
         patch = build_status_patch(pod, annotations=mark, let_go=self._keys.proxy_finalizer)
         with contextlib.suppress(NotFound):

@@ -1,8 +1,9 @@
 """Detection of delegates that no scheduler of the cluster has handled.
 
 A pod whose scheduler is missing or down gets neither a node, nor a condition, nor an Event. Without
-this check, such a delegate would seem to be starting forever. The same applies to a pod with a
-nominated node, which Kubernetes 1.35 and later also set while a binding waits for a volume.
+this check, such a delegate would seem to be starting forever. A delegate can also be stuck with a
+`nominatedNodeName`. Kubernetes sets that field during preemption and, since 1.35, while the pod
+waits for a volume.
 """
 
 from __future__ import annotations
@@ -19,9 +20,12 @@ from mcs.runtime.workqueue import WorkQueue
 REPORT_AFTER_S: Final = 10.0
 """The time until an unhandled delegate is reported. A busy scheduler can lag by seconds."""
 BINDING_WAIT_S: Final = 60.0
-"""The same time for a delegate with a nominated node."""
+"""The time until a delegate is reported if it has a nominated node, but is not bound."""
 PREEMPTION_WAIT_S: Final = 600.0
-"""The same time if that delegate was also unschedulable, so that it may have preempted pods."""
+"""The time until an unschedulable delegate with a nominated node is reported.
+
+Such a delegate may be waiting for preempted pods to terminate.
+"""
 
 
 class UnhandledPodTimer:
@@ -33,7 +37,7 @@ class UnhandledPodTimer:
     def __init__(self, clock: Clock, republish: Callable[[str], None]) -> None:
         self._clock = clock
         self._republish = republish
-        # The time limit of each placement's current wait, and the monotonic time of its end.
+        # For each placement, this holds the timeout in seconds and the monotonic deadline.
         self._waits: dict[str, tuple[float, float]] = {}
         self._timers = WorkQueue(self._on_timer, clock, name="unhandled pods", workers=1)
 

@@ -1,7 +1,7 @@
 """The share of a target's ResourceQuota that name Services may use.
 
-Most open Services are never looked up through DNS. A Service that no delegate names therefore gets
-a name Service only while at least half of the namespace's quota for Services stays free.
+Most open Services are never looked up through DNS. A Service that no delegate mentions therefore
+gets a name Service only while at least half of the namespace's quota for Services stays free.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class NameQuota(Informer[QuotaOrLimitRange, int]):
         super().__init__(context.cluster, QUOTAS, context.clock, keep=_parse_service_limit)
         self._context = context
         self._services = services
-        # The words that could be DNS names in each delegate that has been read, by its uid.
+        # This caches the possible DNS names in each delegate's spec, by the delegate's uid.
         self._mentioned: dict[str, frozenset[str]] = {}
 
     def forget(self, delegate: Pod) -> None:
@@ -54,7 +54,7 @@ class NameQuota(Informer[QuotaOrLimitRange, int]):
         waiting: Collection[ServiceClient],
         source_counts: Mapping[str, int],
     ) -> list[ServiceName]:
-        """Return those of a source's `names` that must not have a name Service.
+        """Return the Services in `names` for which the quotas allow no name Service.
 
         Args:
             source: The cluster that has the Services.
@@ -76,7 +76,7 @@ class NameQuota(Informer[QuotaOrLimitRange, int]):
                 *await map_concurrently(self._read_mentioned, pods),
                 *(each.mentioned for each in waiting if each.namespace == namespace),
             )
-            # Each label counts, so that `db-0.db` and `db.data` both name the Service `db`.
+            # Match each DNS label, so that `db-0.db` and `db.data` both refer to the Service `db`.
             labels = {label for word in words for label in word.split(".")}
             unnamed = self._rank(source, [key for key in wanted if key.name not in labels], pods)
             excess += unnamed[max(room - (len(wanted) - len(unnamed)), 0) :]
@@ -88,7 +88,7 @@ class NameQuota(Informer[QuotaOrLimitRange, int]):
         return min(self.objects[namespace].values()) // 2 - others
 
     def _rank(self, source: str, names: list[ServiceName], pods: list[Pod]) -> list[ServiceName]:
-        """Sort Services, starting with those for which some pod has no host alias."""
+        """Sort Services so that a Service comes first if any pod lacks a host alias for it."""
         annotation = self._context.keys.service_aliases_annotation
         aliases = {(pod.metadata.annotations or {}).get(annotation, "") for pod in pods}
         return sorted(

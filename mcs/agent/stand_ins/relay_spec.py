@@ -1,6 +1,6 @@
-"""The spec of the relay's pods, from which stand-ins take their choice of nodes.
+"""The spec of the relay's pods, from which stand-ins copy their node constraints.
 
-A running pod has the settings from every source, such as Helm values or Kustomize patches.
+The spec comes from a running pod, so it includes all Helm values and Kustomize patches.
 """
 
 from __future__ import annotations

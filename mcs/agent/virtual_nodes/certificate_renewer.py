@@ -30,7 +30,7 @@ _WARN_AFTER_S: Final = 60.0
 # Kubernetes keeps a denied request for an hour, so the back-off limits how many can pile up.
 _RETRY_S: Final = 2.0
 _MAX_RETRY_S: Final = 900.0
-# A certificate can be due as soon as it is issued, for example if its CA is about to expire.
+# A new certificate can already be due for renewal, for example if its CA is about to expire.
 _MIN_RENEWAL_INTERVAL_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)

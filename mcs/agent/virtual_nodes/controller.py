@@ -201,7 +201,8 @@ class VirtualNodeController:
 
     async def _create_node(self, manifest: Json) -> Node:
         if await self._get_platform() is Platform.AKS:
-            # Some AKS clusters forbid all labels of Azure. The node also works without this label.
+            # Some AKS clusters forbid setting Azure's node labels. In that case, create the node
+            # without the label that marks it as unmanaged.
             with contextlib.suppress(Forbidden, Invalid):
                 marked = virtual_nodes.mark_unmanaged_by_azure(manifest)
                 return await self._cluster.create(NODES, marked)

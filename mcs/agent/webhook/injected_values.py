@@ -48,7 +48,7 @@ class InjectedValueFetcher:
             async with asyncio.timeout(_TIMEOUT_S):
                 values = await self._fetch_values(request.namespace, request.object or {})
         except (msgspec.DecodeError, UnicodeError, RecursionError, AttributeError, TypeError):
-            # `review_pod` responds to a malformed request.
+            # The request is malformed, and `review_pod` will report that error.
             return ""
         except (ClusterError, TimeoutError) as error:
             _logger.warning(
@@ -67,7 +67,8 @@ class InjectedValueFetcher:
             return InjectedValues()
         secrets = list_admitted_pull_secrets(spec, written)
         account: Json = {}
-        # Outside GKE, most pods use a default account without an identity, and need no request.
+        # Skip the lookup in the common case. Outside GKE, the default ServiceAccount matters only
+        # if admission has added pull secrets.
         if secrets or account_name != DEFAULT_ACCOUNT or await self._is_gke():
             account = await self._cluster.read(SERVICE_ACCOUNTS, account_name, namespace=namespace)
         own = {item.get("name") for item in get_list(account, "imagePullSecrets")}

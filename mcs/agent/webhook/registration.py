@@ -42,7 +42,7 @@ _logger: Final = logging.getLogger(__name__)
 
 
 class _PathTokens(NamedTuple):
-    """The ends of the URL paths of optional webhooks, of mandatory webhooks and of queries."""
+    """The tokens that end the URL paths of the optional, mandatory and query webhooks."""
 
     secret: str
     exposed: str
@@ -168,7 +168,8 @@ class WebhookRegistration:
 
     def _build_patch(self, desired: Json, current: Json) -> Json:
         patch = build_drift_patch(desired, current) or {}
-        # The webhooks also work without the annotation, so an agent does not wait for it.
+        # The webhooks also work without the AKS annotation. An agent that only reads the
+        # configuration therefore does not wait for that annotation.
         annotations = get_dict(get_dict(current, "metadata"), "annotations")
         if self._writes and AKS_OPT_OUT_ANNOTATION not in annotations:
             patch["metadata"] = desired["metadata"]
@@ -186,7 +187,11 @@ class WebhookRegistration:
         )
 
     async def _choose_tokens(self, current: Json) -> _PathTokens:
-        """Return the registered tokens. A process that writes replaces missing or leaked tokens."""
+        """Return the tokens for the webhook paths.
+
+        The registered tokens are reused. If this process writes the webhook configuration, it
+        replaces any token that is missing or has leaked.
+        """
         secret, exposed = find_webhook_path_secret(current), find_exposed_path_token(current)
         query = find_query_path_secret(current)
         if not self._writes:

@@ -89,10 +89,11 @@ class ReservationPlanner:
         self._decisions: dict[str, NodesReserved | NodesReleased] = {}
 
     def select_paused(self, classes: Iterable[EquivalenceClass]) -> list[EquivalenceClass]:
-        """Return the classes whose first pod keeps other pods from reserving its former nodes.
+        """Return the equivalence classes whose first pod has a paused reservation.
 
-        A cycle must not omit these classes. Another pod would reserve the nodes in that cycle, and
-        lose them again in the next cycle, without end.
+        Such a pod keeps other pods from reserving the nodes that it had reserved. If a cycle
+        omitted its class, another pod would reserve those nodes and lose them in the next cycle,
+        over and over.
         """
         if self._state.schema < SCHEMA_WITH_STABLE_PAUSES:
             return []

@@ -1,6 +1,6 @@
-"""The signs of platforms and add-ons, for the table in `mcs.install.checks.platforms`.
+"""Detection of platforms and add-ons, for the table in `mcs.install.checks.platforms`.
 
-Each function yields the names of the objects that show its sign.
+Each function yields the names of the objects that indicate one platform or add-on.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def find_metrics_servers_with_fixed_port(facts: PlatformFacts) -> Iterator[str]:
 
 
 def find_services_without_topology_hints(facts: PlatformFacts) -> Iterator[str]:
-    """Yield the Services that lose their topology hints to the virtual nodes of OpenShift."""
+    """Yield the Services whose topology hints stop working on OpenShift with virtual nodes."""
     for service in facts.services if facts.platform is Platform.OPENSHIFT else ():
         annotations = service.metadata.annotations or {}
         if any(annotations.get(key, "").lower() == "auto" for key in _TOPOLOGY_ANNOTATIONS):
@@ -110,7 +110,8 @@ def find_workload_identity_accounts(facts: PlatformFacts) -> Iterator[str]:
 def find_namespaces_that_lend_gke_principals(facts: PlatformFacts) -> Iterator[str]:
     """Yield the namespaces that lend their ServiceAccounts, if GKE's metadata server runs.
 
-    IAM can grant roles directly to a ServiceAccount, which leaves no sign on that account.
+    IAM can grant roles directly to a ServiceAccount, and such a grant is not visible in the
+    cluster.
     """
     label = "iam.gke.io/gke-metadata-server-enabled"
     if any((node.metadata.labels or {}).get(label) == "true" for node in facts.nodes):

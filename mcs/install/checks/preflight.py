@@ -65,7 +65,8 @@ def _check_dry_runs(facts: PreflightFacts) -> Iterator[HealthProblem]:
             else "exempt mcs and its namespaces from the policy that the message names",
             warning=not refusal.is_certain,
         )
-    # These warnings normally follow the installation, but they may explain why it would fail.
+    # Platform warnings normally appear after the installation. Show them now, because they may
+    # explain the refusals.
     if facts.refused_objects:
         yield from find_platform_problems(facts.platform_facts)
 

@@ -52,7 +52,8 @@ def _check_delegate_access(facts: ClusterFacts) -> Iterator[HealthProblem]:
     for namespace in platform.list_enabled_namespaces():
         for direction, rule in _find_missing_rules(platform, namespace):
             delegates = {"key": platform.keys.source_label, "operator": "Exists"}
-            # Each policy has one direction, so that it does not isolate pods in the other one.
+            # Each policy covers either ingress or egress, so that it does not isolate pods in the
+            # other direction.
             policy = {
                 "apiVersion": NETWORK_POLICIES.api,
                 "kind": NETWORK_POLICIES.name,

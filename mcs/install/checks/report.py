@@ -46,7 +46,7 @@ def check_results_to_json(results: Sequence[CheckResult]) -> list[dict[str, obje
 
 def _format_result(result: CheckResult) -> list[StyledText]:
     lines = [build_text("  ", _MARKS[result.level], " ", result.title)]
-    # Each problem of this check is about another add-on, so none may be left out.
+    # Show all problems of the platform check, because each concerns a different add-on.
     limit = len(result.problems) if result.check == "platform" else MAX_PROBLEMS
     for problem in result.problems[:limit]:
         # Messages from an API server may contain line breaks.

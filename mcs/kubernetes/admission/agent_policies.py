@@ -215,9 +215,9 @@ def _build_delegate_change_policy(user: str, keys: Keys) -> list[Json]:
 def build_stand_in_image_policy(namespace: str, user: str, image: str) -> list[Json]:
     """Build the policy that lets the agent create stand-in pods only with the image of mcs.
 
-    Admission may rewrite the image, for example to the name in a mirror. It has then done the same
-    to the pods of the agent and the relay, which the agent cannot change. Those pods are the
-    parameters of the policy, and an image is allowed too if all of them run it.
+    Admission may rewrite the image, for example to the name in a mirror. The policy therefore also
+    allows an image that all pods of the agent and the relay run, because admission has rewritten
+    their images too. Those pods are the policy's parameters, and the agent cannot change them.
 
     This is a separate policy, so that the policies of a cluster without a relay name no image.
     """
@@ -226,7 +226,7 @@ def build_stand_in_image_policy(namespace: str, user: str, image: str) -> list[J
         "mcs-agent-stand-in-image",
         user,
         [build_resource_rule(["CREATE"], ["pods"])],
-        # The policy `mcs-agent-pods` ensures that admission has added all other containers.
+        # Other containers need no check, because `mcs-agent-pods` lets only admission add them.
         f"object.spec.containers.all(c, c.name != {quote_cel(STAND_IN_CONTAINER)} || "
         f"c.image == {quote_cel(image)} || "
         "params.spec.containers.exists(p, p.name in ['agent', 'relay'] && p.image == c.image))",

@@ -132,7 +132,8 @@ def admit_pod(
         return PodRefusal(message=_describe_excluded_node(name, user_spec, home), code=INVALID)
     trusted = (creator or RequestingUser()).to_annotations(keys)
     reason = _explain_not_elected(metadata, user_spec.get("nodeName"), keys)
-    # A pod that cannot stay gets no gate. The agent only binds it and writes its status.
+    # The SCC matters only if the pod may stay in this cluster, because the agent must then remove
+    # its gate. Other pods get no gate, and the agent only binds them and writes their status.
     scc = explain_personal_scc(annotations, has_owner=bool(metadata.get("ownerReferences")))
     if may_stay and keys.group_size_annotation not in annotations:
         reason = reason or scc or _explain_lack_of_annotation_space(annotations)
@@ -174,8 +175,8 @@ def _admit_as_proxy(
     except BadGroup as error:
         return PodRefusal(message=f"pod {name}: {error}", code=INVALID)
     is_implied = get_dict(metadata, "annotations").get(keys.elect_annotation) in IMPLIED_VALUES
-    # If this cluster is not a target, a pod can stay here only as an ordinary pod. That is right
-    # only for a pod whose user has not asked for mcs.
+    # If this cluster is not a target, a pod can stay here only as an ordinary pod. That fallback
+    # applies only if mcs elected the pod implicitly, without the user's annotation.
     may_be_ordinary = is_implied and group is None and not needs_cluster_labels(user_spec, labels)
     used = find_source_features(
         user_pod, user_spec, keys, labels, may_stay=may_stay, is_target=is_target or may_be_ordinary

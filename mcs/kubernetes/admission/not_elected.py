@@ -43,7 +43,8 @@ def explain_personal_scc(annotations: Mapping[str, str], *, has_owner: bool) -> 
     updating user and of the pod's ServiceAccount. An administrator's own pod gets `anyuid`.
     """
     scc = annotations.get("openshift.io/scc", "")
-    # Older versions of OpenShift do not record whose permission admitted the pod.
+    # Older versions of OpenShift do not record whether the SCC was granted to the user or to the
+    # pod's ServiceAccount.
     assumed = "" if has_owner or _REQUIRED_SCC in annotations else "user"
     subject = annotations.get("security.openshift.io/validated-scc-subject-type", assumed)
     if not scc or scc.startswith("restricted-v") or subject != "user":

@@ -91,9 +91,10 @@ QUERY_TIMEOUT_S: Final = 30
 SECRET_PATHS_ANNOTATION: Final = {"mcs/webhook-paths": "as-registered"}
 """The pod annotation of agents that serve secret paths. Older agents serve only plain paths."""
 AKS_OPT_OUT_ANNOTATION: Final = "admissions.enforcer/disabled"
-"""The annotation that keeps AKS from editing the selectors, which makes `helm upgrade` conflict.
+"""The annotation that keeps AKS from adding exclusions to the selectors of the webhooks.
 
-The namespaces of AKS need no such protection, because they have not opted in to mcs.
+Those edits cause conflicts in `helm upgrade`. The system namespaces of AKS need no exclusion,
+because they have not opted in to mcs.
 """
 
 _MIN_QUERY_SECRET_LENGTH: Final = 32

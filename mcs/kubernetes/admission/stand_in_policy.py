@@ -3,8 +3,9 @@
 A source's agent needs to create no other pods. With these limits, a thief of the agent's token can
 run only the stand-in program, and cannot give it a token, a Secret or a volume.
 
-The cluster's own admission may add volumes, variables and containers (see `sent_fields`). Injectors
-take instructions from labels and annotations, so the agent may send only those of a stand-in.
+The cluster's own admission may add volumes, variables and containers (see `sent_fields`). Labels
+and annotations can configure sidecar injectors, so the agent may set only the labels and
+annotations that a stand-in needs.
 """
 
 from __future__ import annotations

@@ -32,7 +32,7 @@ APPROVED: Final = "Approved"
 DENIED: Final = "Denied"
 FAILED: Final = "Failed"
 
-# EKS does not sign requests of workloads whose names start with "csr-", like those of kubelets.
+# The prefix must not be "csr-", because EKS signs requests with that prefix only for kubelets.
 _NAME_PREFIX: Final = "mcs-agent-"
 _POD_NAME: Final = "authentication.kubernetes.io/pod-name"
 _POD_UID: Final = "authentication.kubernetes.io/pod-uid"
@@ -139,7 +139,7 @@ def find_denial_reason(request: SigningRequest, address: str, pod: RequestingPod
 
 
 def build_approval_patch(request: SigningRequest, denial_reason: str) -> Json:
-    """Build the merge patch that denies a CSR, or approves it if there is no reason."""
+    """Build the merge patch that denies a CSR, or approves it if `denial_reason` is empty."""
     condition = {
         "type": DENIED if denial_reason else APPROVED,
         "status": "True",

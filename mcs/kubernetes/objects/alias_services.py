@@ -89,7 +89,7 @@ def build_alias_manifest(
 
 
 def choose_selector_labels(relay_ports: Mapping[int, int]) -> dict[str, str]:
-    """Return a subset of `RELAY_SELECTOR_LABELS` that no alias with other relay ports has."""
+    """Return a subset of `RELAY_SELECTOR_LABELS` that is unique to an alias's relay ports."""
     number = min(relay_ports.values()) - ALIAS_PORTS.start + 1
     return dict(
         label for bit, label in enumerate(RELAY_SELECTOR_LABELS.items()) if number >> bit & 1

@@ -1,4 +1,4 @@
-"""The connections between pods that Cilium's own policies allow beside NetworkPolicies.
+"""The connections between pods that Cilium's own policies allow in addition to NetworkPolicies.
 
 Only selectors of endpoints, entities and ports are evaluated. A rule with anything else, such as
 HTTP rules or authentication, allows nothing here, and a deny rule that might apply always wins. See

@@ -19,7 +19,7 @@ from mcs.kubernetes.platforms import OPENSHIFT_UID_RANGE
 from mcs.kubernetes.pods.managed_fields import get_container_fields
 
 ADMITTED_IDS: Final = "admittedIds"
-"""The key of the result of `find_admitted_ids` in the JSON of the user's pod."""
+"""The key under which the JSON of the user's pod stores the result of `find_admitted_ids`."""
 
 _ID_FIELDS: Final[tuple[str, ...]] = ("runAsUser", "runAsGroup", "fsGroup", "supplementalGroups")
 _FIRST_OPENSHIFT_ID: Final = 1_000_000_000
@@ -32,18 +32,19 @@ def remove_admitted_selinux_level(spec: Json, written: Json) -> None:
         declared = get_dict(get_dict(fields, "f:securityContext"), "f:seLinuxOptions")
         if "level" in options and "f:level" not in declared:
             del options["level"]
-            # OpenShift fills in its level only if the pod has no options at all.
+            # OpenShift in the target sets its own level only if `seLinuxOptions` is absent.
             if not declared:
                 del context["seLinuxOptions"]
 
 
 def find_admitted_ids(spec: Json, written: Json) -> dict[str, list[str]]:
-    """Return the ID fields that no client wrote, by container name, or by "" for the whole pod."""
+    """Return the ID fields that admission set, by container name. The key "" is the pod itself."""
     admitted: dict[str, list[str]] = {}
     for name, context, fields in _list_contexts(spec, written):
         user = context.get("runAsUser")
         if user == 0:
-            # The target must allow any ID for this pod, and then allocates none.
+            # A pod that runs as root needs a security context constraint that allows any ID. Such a
+            # constraint assigns no IDs, so keep the IDs from the source.
             return {}
         # An injected sidecar may depend on the fixed ID that its injector chose.
         if not fields and isinstance(user, int) and user < _FIRST_OPENSHIFT_ID:
@@ -63,7 +64,8 @@ def remove_admitted_ids(
     for name, context, _ in _list_contexts(spec, {}):
         for key in admitted.get(name, ()):
             if context.pop(key, None) and key == "runAsUser":
-                # The constraint `anyuid` assigns no user, and the image's user may be root.
+                # Keep the container from running as root. The target's security context constraint
+                # may be `anyuid`, which leaves the choice of the user to the image.
                 context.setdefault("runAsNonRoot", True)
 
 

@@ -222,7 +222,8 @@ def _diff_values(
         for key, value in wanted.items()
         if not copied.was_copied(key_prefix + key, value)
     }
-    # Older sources sent the keys of their platform, on which a running delegate may now depend.
+    # Never remove a platform's keys. Older sources copied these keys to the delegate, which may
+    # still depend on them.
     gone = [
         key
         for key in current

@@ -27,7 +27,10 @@ SPARK_PROPERTIES_FILE: Final = "/opt/spark/conf/spark.properties"
 
 _PROPERTIES: Final = ("--properties-file", SPARK_PROPERTIES_FILE)
 _MESH_SIDECARS: Final = ("istio-proxy", "linkerd-proxy", "kuma-sidecar")
-"""The containers that name their pod to a control plane in the target, with any identity."""
+"""The sidecars that report their pod's name to a mesh control plane in the target.
+
+They need the delegate's name even if the pod uses the identity of its source.
+"""
 _CONTAINERS: Final = ("containers", "initContainers")
 
 

@@ -1,11 +1,12 @@
-"""The pull secrets and resource amounts that webhooks, and not built-in defaults, gave a pod.
+"""The pull secrets, requests and limits that mutating webhooks added to a pod.
 
 The pull secrets of a ServiceAccount and the defaults of a LimitRange apply only in the source. In
-contrast, the delegate needs the secret of a registry mirror, or a request that a vertical pod
-autoscaler raised. `managedFields` lists none of these values. The pod webhook therefore compares
-them with the ServiceAccount and the LimitRanges, and records the differences in an annotation.
+contrast, the delegate needs the values from webhooks, such as the secret of a registry mirror or a
+request that a vertical pod autoscaler raised. `managedFields` lists neither kind of value. The pod
+webhook therefore compares the pod with the ServiceAccount and the LimitRanges, and records the
+differences in an annotation.
 
-Users can forge that annotation, but they could as well write the values into the pod.
+Users can forge that annotation, but gain nothing, because they can set the same values in the pod.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ def decode_injected_values(annotation: str) -> InjectedValues:
 def find_injected_resources(
     spec: Json, written: Json, limit_ranges: Iterable[Json]
 ) -> tuple[str, ...]:
-    """Return the amounts of a pod that come from no client and from none of the LimitRanges."""
+    """Return the requests and limits of a pod that neither a client nor a LimitRange set."""
     defaults = {
         (field, name, amount)
         for limit_range in limit_ranges
@@ -74,7 +75,7 @@ def find_injected_resources(
 
 
 def remove_limit_range_defaults(spec: Json, written: Json, injected: InjectedValues) -> None:
-    """Remove the amounts that neither a client nor a webhook set from a pod spec, in place."""
+    """Remove the requests and limits that a LimitRange set from a pod spec, in place."""
     kept = set(injected.resources)
     for path, resources, field, name in [*_list_admitted_amounts(spec, written)]:
         if path not in kept:
@@ -84,15 +85,16 @@ def remove_limit_range_defaults(spec: Json, written: Json, injected: InjectedVal
 
 
 def _list_admitted_amounts(spec: Json, written: Json) -> Iterator[_AdmittedAmount]:
-    """Yield the amounts that no client wrote, except those of injected containers."""
+    """Yield the requests and limits that admission set, skipping injected containers."""
     for kind in ("containers", "initContainers"):
         for container in get_list(spec, kind):
             if not (fields := get_container_fields(written, kind, container)):
                 continue
             resources, declared = get_dict(container, "resources"), get_dict(fields, "f:resources")
             for field in _LIMIT_RANGE_FIELDS:
-                # A request that defaults to a written limit counts as written, although
-                # server-side apply does not list it.
+                # If a client sets only a limit, Kubernetes copies it to the request. Treat that
+                # request as the client's, although `managedFields` omits it after a server-side
+                # apply.
                 names = get_dict(declared, f"f:{field}") | get_dict(declared, "f:limits")
                 for name in get_dict(resources, field):
                     if f"f:{name}" not in names:

@@ -1,4 +1,4 @@
-"""Reading of a pod's `managedFields`, which distinguish the values of clients from admission's.
+"""Reads a pod's `managedFields` to determine whether a client or admission set a value.
 
 The API server records the fields of a request before its admission plugins and webhooks run.
 """

@@ -25,7 +25,7 @@ class MetadataKey(NamedTuple):
 
     @property
     def record_key(self) -> str:
-        """The key of the value in a `CopiedValueDigests`."""
+        """The key of this label or annotation in a `CopiedValueDigests`."""
         return self.name if self.field == ANNOTATIONS else LABEL_PREFIX + self.name
 
 

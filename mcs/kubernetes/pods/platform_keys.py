@@ -3,9 +3,10 @@
 In another cluster, such a value is wrong at best. OVN-Kubernetes refuses its annotation from other
 clients, and Calico would apply the proxy's NetworkPolicies to an unrelated address.
 
-In a target, `managedFields` identifies most of these values without a list (see `pod_decoding`).
-That rule does not suit a source, because an injected container needs the annotations of its
-injector. It also misses the network plugins that write like an ordinary controller.
+In a target, `managedFields` identifies most of these values (see `pod_decoding`), but not the
+values of network plugins that patch pods like an ordinary controller. A source cannot simply drop
+everything that admission added, because an injected container needs the annotations of its
+injector. This module therefore lists the known keys.
 """
 
 from __future__ import annotations
@@ -43,7 +44,10 @@ _RESULTS: Final = frozenset(
         "security.openshift.io/validated-scc-subject-type",
     }
 )
-"""The keys that are never a request. A user sets them only by cloning or restoring a pod."""
+"""The keys in which a platform only reports a result.
+
+They appear in a user's manifest only if the user has cloned or restored a pod.
+"""
 _LOAD_BALANCER_CONDITIONS: Final = (
     "cloud.google.com/load-balancer-neg-ready",
     "target-health.elbv2.k8s.aws/",

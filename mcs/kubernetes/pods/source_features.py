@@ -2,7 +2,8 @@
 
 A pod that uses such a feature would start in a target, and then fail in a way that mcs cannot
 observe. The source therefore reports each feature as a dependency that no other cluster has, like a
-volume claim. The rules apply to the stored pod, so the order of admission webhooks does not matter.
+volume claim. Features are detected in the stored pod, so the order of admission webhooks does not
+matter.
 """
 
 from __future__ import annotations
@@ -209,7 +210,7 @@ def find_source_features(
 
 
 def describe_feature(name: str, key_prefix: str = "") -> str:
-    """Return a sentence without its subject that says why a feature keeps a pod in its source."""
+    """Return why a feature keeps a pod in its source, as text that follows the pod's name."""
     # A newer agent can report a feature that this version does not know.
     feature = _BY_NAME.get(name) or SourceFeature(name, f"it uses {name}", bool)
     return (
@@ -240,7 +241,7 @@ def _collect_traits(pod: Pod, spec: Json, keys: Keys, *, may_stay: bool) -> _Tra
         drivers={str(get_dict(volume, "csi").get("driver")) for volume in volumes},
         host_paths=[str(get_dict(volume, "hostPath").get("path")) for volume in volumes],
         has_gke_account=injected.gke_account,
-        # If no member can stay, the source's scheduler waits for none of them.
+        # A gang cannot be split between the source and a target if all of its pods must leave.
         may_split_gang=may_stay
         and keys.group_size_annotation not in annotations
         and bool(find_native_group_name(pod)),

@@ -51,7 +51,8 @@ def select_mirrored_conditions(
 def find_unmet_load_balancer_gate(proxy: Pod) -> Condition | None:
     """Return the `Ready` condition of a proxy that waits for its cluster's load balancer, or None.
 
-    The delegate can be ready earlier, because GKE sets its gate on any pod that it does not serve.
+    The delegate can be ready earlier, because GKE sets the gate's condition to true on any pod that
+    is not behind one of its load balancers.
     """
     for gate in proxy.spec.readiness_gates or ():
         if is_load_balancer_condition(name := gate.condition_type) and not any(

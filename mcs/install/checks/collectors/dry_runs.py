@@ -37,7 +37,10 @@ _SUBSTITUTE_NAMESPACE: Final = "default"
 async def find_refused_agent_objects(
     agent: Cluster, facts: ClusterFacts, stand_in_image: str
 ) -> tuple[RefusedObject, ...]:
-    """Try a virtual node, a stand-in pod, an alias Service and delegates, as the roles require.
+    """Create the agent's objects as dry runs, and return the refusals.
+
+    Depending on the cluster's roles, the objects are a virtual node, a stand-in pod, an alias
+    Service and delegates.
 
     `agent` must impersonate the agent, because many policies depend on the user.
     """
@@ -106,7 +109,10 @@ def _convert_to_delegate(keys: Keys, namespace: str, pod: Json) -> Json:
 async def find_refused_installation_objects(
     cluster: Cluster, objects: Sequence[Json], facts: PlatformFacts
 ) -> tuple[RefusedObject, ...]:
-    """Try the new cluster-scoped objects of an installation, and its Deployments and their pods."""
+    """Create an installation's objects as dry runs, and return the refusals.
+
+    The dry runs cover the new cluster-scoped objects, the Deployments and their pods.
+    """
     results = await asyncio.gather(
         *(
             _try_deployment(cluster, manifest, facts)
@@ -125,7 +131,7 @@ async def _try_cluster_scoped_object(cluster: Cluster, manifest: Json) -> Refuse
     error = await _catch_refusal(cluster.create(kind, manifest, dry_run=True))
     if error is None:
         return None
-    # A binding may be rejected only because its role or policy does not exist yet.
+    # A rejected binding is inconclusive, because its role or policy may not exist yet.
     is_certain = isinstance(error, Forbidden | Invalid) and not kind.name.endswith("Binding")
     return RefusedObject(f"{kind.name} {name}", error.message, is_certain)
 
@@ -148,14 +154,14 @@ async def _try_deployment(
     deployment = manifest | {"metadata": metadata | {"namespace": namespace}}
     for kind, body in ((get_kind_of_manifest(manifest), deployment), (PODS, pod)):
         error = await _catch_refusal(cluster.create(kind, body, namespace=namespace, dry_run=True))
-        # The quotas of the substitute namespace will not apply to mcs.
+        # Ignore a quota error if the dry run used a different namespace than mcs will use.
         if error and not (namespace != metadata["namespace"] and " quota" in error.message):
             return RefusedObject(f"{kind.name} {name} in namespace {namespace}", error.message)
     return None
 
 
 async def _catch_refusal(request: Awaitable[object]) -> ClusterError | None:
-    """Return the error of a request, unless only a dry run can get that error."""
+    """Return the error of a dry run, ignoring name conflicts and missing support for dry runs."""
     try:
         await request
     except AlreadyExists:

@@ -115,7 +115,10 @@ async def collect_platform_facts(
 
 
 async def _uses_pod_identity(cluster: Cluster, account: Metadata) -> bool:
-    """Test an account with a dry run, because EKS stores its associations outside the cluster."""
+    """Return whether a ServiceAccount uses EKS Pod Identity.
+
+    EKS stores that setting outside the cluster, so this function creates a pod as a dry run.
+    """
 
     def use_account(pod: Json) -> Json:
         return pod | {"spec": get_dict(pod, "spec") | {"serviceAccountName": account.name}}
