@@ -107,8 +107,7 @@ def test_exec_survives_a_network_partition(federation, kubectl, cluster, silence
 @pytest.mark.parametrize("signal", ["stop", "kill"])
 def test_exec_fails_when_an_agent_exits(federation, kubectl, cluster, signal):
     command = ["exec", "talk", "--", "sh", "-c", COUNT]
-    protocols = [{}, SPDY] if signal == "stop" or cluster == "target" else [{}]
-    children = [kubectl(*command, **protocol) for protocol in protocols]
+    children = [kubectl(*command), kubectl(*command, **SPDY)]
     for child in children:
         begun(child)
     getattr(federation.agents[cluster], signal)()

@@ -5,6 +5,9 @@ then closes the connection. Clients treat a connection that ends without a statu
 (client-go, tools/remotecommand/errorstream.go). A relay whose upstream connection breaks must
 therefore send a failure status itself.
 
+An agent that is killed cannot send that status. The relay therefore starts the error stream with a
+space. JSON allows a space before the status, whereas a space alone is a protocol error for clients.
+
 This module does not handle WebSockets, whose clients detect a broken connection.
 """
 
@@ -24,6 +27,9 @@ _ERROR_STREAM_ID: Final = (1).to_bytes(4)
 """The first four bytes of a data frame on the error stream."""
 _FIN_FLAG: Final = b"\x01"
 """The flag that marks the last frame of a stream."""
+_REPLY_TYPE: Final = b"\x80\x03\x00\x02"
+"""The first four bytes of the SYN_REPLY frame that opens a stream. Its body starts with the ID."""
+_SPACE_FRAME: Final = _ERROR_STREAM_ID + b"\x00\x00\x00\x01 "
 
 
 def protocol_sends_exit_status(headers: Headers) -> bool:
@@ -49,6 +55,9 @@ class ExitStatusTracker:
             if end > len(data):
                 break
             self._status_sent |= data.startswith(_ERROR_STREAM_ID, offset) and end > begin
+            if data.startswith(_REPLY_TYPE, offset) and data.startswith(_ERROR_STREAM_ID, begin):
+                data = data[:end] + _SPACE_FRAME + data[end:]
+                end += len(_SPACE_FRAME)
             offset = end
         self._buffer = data[offset:]
         return data[:offset]
