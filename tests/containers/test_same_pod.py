@@ -13,6 +13,7 @@ from tests.containers.python import with_python
 from tests.containers.runs import AGREE_S, ELECTED, LIMIT_S, PODS, POLL_S, all_runs
 from tools.cluster.cluster_dns import cluster_dns
 from tools.cluster.controlplane import KubectlFailed
+from tools.installation.parts import get_kubernetes_minor
 from tools.polling import eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd")]
@@ -39,6 +40,8 @@ def runs(federation, request):
 
 @pytest.mark.parametrize("name", NAMES)
 def test_containers_of_a_remote_pod_see_the_same_environment_as_in_their_source_cluster(runs, name):
+    if "." in name and get_kubernetes_minor() < (1, 35):
+        pytest.skip("a pod can choose a hostname with dots since Kubernetes 1.35")
     plain, elected, _ = runs[name]
     assert not elected.unlike(plain)
 

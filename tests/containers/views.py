@@ -9,6 +9,8 @@ from mcs.names import GATE
 from tests.docs.pages import sections
 
 OURS = "multicluster.admiralty.io/"
+# This is the only label that mcs adds to a delegate outside its own domain.
+_BACKUP_LABEL = 'velero.io/exclude-from-backup="true"'
 ENDED = ("Succeeded", "Failed")
 STARTING = ("ContainerCreating", "PodInitializing")
 _SECTIONS = sections("workloads/remote-pods.md", level=2)
@@ -92,7 +94,7 @@ def lines(output, names):
     found = {}
     for container, text in output.items():
         for line in _neutral(text, names).splitlines():
-            if OURS not in line:
+            if OURS not in line and not line.endswith(_BACKUP_LABEL):
                 key = f"{container} {line}"
                 found[key] = found.get(key, 0) + 1
     return found
