@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import Final
+from typing import Final, cast
 
 from mcs.agent.copies.namespace_access import ROLE_BINDINGS
 from mcs.deployment.kinds import get_kind_of_manifest
@@ -12,9 +12,10 @@ from mcs.deployment.placement_queries import QUERIES_ROLE, is_query_binding
 from mcs.install.checks.check import format_kubectl_command
 from mcs.install.kept_fields import FIELD_MANAGER, list_field_managers
 from mcs.install.sites import InstallationSite
+from mcs.kubernetes.consent import includes_target, list_targets_of_services
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import NAMESPACES
-from mcs.names import EXEC_ROLE, NAMESPACE_LABEL, SOURCE_LABELS, TARGET_LABELS
+from mcs.names import ALL_SOURCES, EXEC_ROLE, NAMESPACE_LABEL, SOURCE_LABELS, TARGET_LABELS
 
 GRANTED_ANNOTATION: Final = "multicluster-scheduler/granted"
 """The annotation that lists the labels and the RoleBinding that `mcs install` gave a namespace."""
@@ -50,12 +51,27 @@ async def keep_namespace_access(
     if bindings and _EXEC_GRANT in granted:
         objects.remove(bindings[0])
     if not revoked:
-        return []
+        return _warn_about_unshared_peers(site, name, current | labels)
     reset = ("annotate", "--overwrite", "namespace", name, f"{GRANTED_ANNOTATION}=")
     warning = (
         f"{site.name}: namespace {name} stays restricted, because someone removed or changed "
         f"{', '.join(revoked)}. To lift the restriction, run "
         f"`{format_kubectl_command(site.context, *reset)}`, and repeat this command"
+    )
+    return [warning]
+
+
+def _warn_about_unshared_peers(site: InstallationSite, name: str, labels: Json) -> list[str]:
+    """Warn if a namespace is open to more clusters than its own pods may run in."""
+    targets = list_targets_of_services(cast(dict[str, str], labels))
+    peers = {key.removeprefix(SOURCE_LABELS) for key in labels if key.startswith(SOURCE_LABELS)}
+    missing = sorted(peer for peer in peers - {ALL_SOURCES} if not includes_target(targets, peer))
+    if not (targets and missing):
+        return []
+    warning = (
+        f"{site.name}: the pods of namespace {name} cannot run in {', '.join(missing)}, because "
+        f"the namespace shares its Services only with {', '.join(sorted(targets))}. To share it "
+        f"with all clusters, pass --share-namespace {name}"
     )
     return [warning]
 

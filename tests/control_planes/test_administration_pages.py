@@ -81,7 +81,9 @@ async def test_an_added_cluster_exchanges_pods_with_the_existing_clusters(cluste
     patch = {"spec": {"template": {"spec": {"nodeSelector": {"kubernetes.io/os": "linux"}}}}}
     await succeed(clusters, SCHEDULER.format("patch") + f" --patch '{json.dumps(patch)}'")
 
-    await follow_section(clusters, CLUSTERS_PAGE, "Add a cluster")
+    # The first test has shared the namespace, and the page names another option for that case.
+    section = sections(CLUSTERS_PAGE, level=2)["Add a cluster"]
+    await follow(clusters, section, {"--open-namespace": "--share-namespace"})
 
     name = "cluster.clusterset.k8s.io"
     assert await run_pod(clusters, "outgoing", "prod-a", {name: "prod-c"}) == "mcs-prod-c"
