@@ -116,14 +116,14 @@ class WorkloadGenerator:
             return ()
         at_s, for_s = self._draw_start_s(), self._draw_duration_s(5)
         agents = self._random.choice((1, 2, 3, 0, 4))
-        # Schemas 5 to 9 share a choice with another value, because adding a choice would change
+        # Schemas 5 to 10 share a choice with another value, because adding a choice would change
         # existing plans.
         if int(at_s) % 2 == 0:
             agents = {4: 5, 0: 6}.get(agents, agents)
         elif int(at_s) % 4 == 1:
             agents = {0: 7, 4: 8}.get(agents, agents)
         elif int(at_s) % 8 == 7:
-            agents = {1: 9}.get(agents, agents)
+            agents = {1: 9, 2: 10}.get(agents, agents)
         return (Upgrade(at_s=at_s, for_s=for_s, agents=agents),)
 
     def _draw_start_s(self) -> float:

@@ -17,7 +17,7 @@ The entry "crash" means that a process fails with an unexpected error.
 The entry "determinism" means that two runs of the same seed differ.
 
 Any new request in mcs changes the random latencies and failures of a run.
-A test therefore runs its seed's workload and faults up to {VARIANTS} times, with new random draws.
+Each test therefore repeats the same workload and faults up to {VARIANTS} times, with new latencies.
 If the test still misses its defect, run `make seeds DEFECT="part of the name"`.
 That command searches up to {BUDGET} seeds, and updates this table.
 Without `DEFECT`, the command checks all seeds, and replaces the seeds that no longer work.
