@@ -38,6 +38,16 @@ ENABLED = {NAMESPACE_LABEL: "enabled"}
 SOON_S = 60.0
 
 
+async def approve_certificate(plane):
+    """Approve the request of a new agent, which mcs does not do for an agent outside a pod."""
+
+    def list_pending(found):
+        return [each["metadata"]["name"] for each in found["items"] if not each["status"]]
+
+    names = list_pending(await plane.api.wait(REQUESTS, list_pending))
+    await plane.kubectl("certificate", "approve", *names)
+
+
 @pytest.fixture(scope="module")
 def federation():
     """Start two clusters whose agents do not repair changes to their webhooks."""
@@ -47,10 +57,7 @@ def federation():
         await made.start()
         for plane in made.planes.values():
             await plane.add_nodes(1)
-            # mcs does not approve the request of an agent that runs outside a pod.
-            await plane.api.wait(REQUESTS, lambda found: found["items"])
-            for request in (await plane.api.get(REQUESTS))["items"]:
-                await plane.kubectl("certificate", "approve", request["metadata"]["name"])
+            await approve_certificate(plane)
         for controller in made.cert_controllers.values():
             controller.kill()
 
@@ -539,4 +546,5 @@ async def test_mcs_check_reports_stopped_unresponsive_and_removed_agents(federat
     await reported(federation, "kind-c2", "joined", "the cluster has not joined")
     agent.kill()
     await agent.start()
+    await approve_certificate(plane)
     await well(federation)

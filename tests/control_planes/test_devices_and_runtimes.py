@@ -6,6 +6,7 @@ import pytest
 
 from tests.control_planes.pod_messages import event_messages
 from tests.control_planes.pods import path, plain, pod
+from tests.control_planes.replayed_log import nodes, replayed_log
 from tests.control_planes.test_admission_plugins import wait_for_real_node
 from tests.control_planes.test_references import made, runs
 from tools.cluster.api import ApiError
@@ -100,6 +101,14 @@ async def test_a_claim_with_a_selector_reaches_the_cluster_with_the_fewest_devic
     devices = {"c1": gpus(8, model="t4"), "c2": gpus(6), "c3": gpus(2, model="h100")}
     for name, spec in devices.items():
         await install_driver(federation.planes[name], namespace, spec)
+
+    def has_all_devices(state):
+        found = [nodes(state, name).get("node-0") for name in devices]
+        return all(node and any(namespace in key for key in node.allocatable) for node in found)
+
+    # If only c3 had reported its devices, the pod would not try the other clusters first.
+    async with replayed_log(federation) as log:
+        await log.read_to("the devices of all clusters", has_all_devices)
 
     selectors = select(namespace, 'model == "h100"')
     await create_claiming_pods(federation, namespace, ["p"], selectors=selectors)

@@ -325,5 +325,5 @@ async def test_an_operator_can_remove_a_dead_cluster_and_it_can_rejoin(federatio
 
 async def returned(plane):
     """Start a killed control plane again."""
-    for name in "etcd", "apiserver", "controller-manager", "scheduler", "kwok":
+    for name in "etcd", "apiserver", "platform", "controller-manager", "scheduler", "kwok":
         await plane.processes[name].start()

@@ -245,6 +245,11 @@ async def test_a_process_killed_in_any_phase_of_a_pod_loses_nothing(federation, 
             await wake_kube_scheduler(federation, "c1" if part == "source API" else "c2")
         await created_meanwhile
         await stream.thin(leave=3)
+    if part.endswith("API"):
+        # After so many outages, the controllers would back off for a minute in the next test.
+        plane = federation.planes["c1" if part == "source API" else "c2"]
+        plane.processes["controller-manager"].kill()
+        await plane.processes["controller-manager"].start()
 
     await stream.settle()
     for cluster in "c1", "c2":

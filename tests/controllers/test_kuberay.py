@@ -1,5 +1,6 @@
 """A real KubeRay in one cluster, and the processes of a real Ray that compute in another one."""
 
+import asyncio
 import json
 
 import pytest
@@ -20,6 +21,8 @@ RAY_JOBS = "/apis/ray.io/v1/namespaces/default/rayjobs"
 SUM = f"sum: {sum(n * n for n in range(100))}"
 # Ray needs 40 s of CPU time to start.
 LIMIT_S = 600.0
+# By default, Ray gives up on its dashboard after 30 s, which a busy machine exceeds.
+DASHBOARD_TIMEOUT = {"name": "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT", "value": "300"}
 
 
 class ResolvingKubeRay(KubeRay):
@@ -45,10 +48,18 @@ def build_ray_job(name, submitter_annotations):
         "metadata": {"annotations": submitter_annotations},
         "spec": submitter,
     }
+    cluster["headGroupSpec"]["template"]["spec"]["containers"][0]["env"] = [DASHBOARD_TIMEOUT]
     groups = (cluster["headGroupSpec"], *cluster["workerGroupSpecs"])
     for template in (job["spec"]["submitterPodTemplate"], *(each["template"] for each in groups)):
         template["spec"] = with_python(template["spec"], str(locate_python("ray").parents[1]))
     return job
+
+
+@pytest.fixture(autouse=True)
+def _delete_ray_clusters(relayed):
+    """Free the node after a failure too, because it has room for only one Ray cluster."""
+    yield
+    asyncio.run(relayed.planes["source"].kubectl("delete", "rayclusters", "--all"))
 
 
 @pytest.mark.parametrize("is_submitter_elected", [False, True], ids=["plain", "elected"])
