@@ -3,6 +3,7 @@
 import re
 import subprocess
 from datetime import UTC, datetime
+from itertools import pairwise
 from urllib.parse import quote
 
 import aiohttp
@@ -52,8 +53,15 @@ async def find_busy_time(address):
         while not found:
             async with client.get(f"{address}/api/line") as answer:
                 samples = (await answer.json())["samples"]
-            found = [each[0] for each in samples if each[1] and len(each[2]) == 2]
-    return datetime.fromtimestamp(found[0] / 1000, UTC).isoformat().replace("+00:00", "Z")
+            found = [
+                (end_ms - begin_ms, (begin_ms + end_ms) // 2)
+                for (begin_ms, waiting, running), (end_ms, _, _) in pairwise(samples)
+                if waiting and len(running) == 2
+            ]
+    # A sample has the time at which its cycle began, and NATS stores the decisions slightly later.
+    # The middle of the longest busy period is after both.
+    _, middle_ms = max(found)
+    return datetime.fromtimestamp(middle_ms / 1000, UTC).isoformat().replace("+00:00", "Z")
 
 
 async def test_a_link_to_a_past_time_shows_the_waiting_pods_and_their_reasons(demo):

@@ -179,15 +179,18 @@ class LogSegmentIndexer(Listener):
         self.sample_state_if_due()
         self.segment.used = self._metered.usage.get_totals(self.state.now_ns // 1_000_000)
 
+    def before_observation(self, state: State, _message: DecodedObservation) -> None:
+        """Save the result of a burst of changes, before a later observation changes the counts."""
+        # A sample applies until the next sample, and the next cycle may be hours away.
+        now_ms = state.now_ns // 1_000_000
+        if self._unsampled_ms and now_ms - self._unsampled_ms >= self.segment.spacing.gap_ms:
+            self._add_sample(self._unsampled_ms)
+
     def after_observation(
         self, state: State, message: DecodedObservation, _admission: FrameAdmission | None
     ) -> None:
         """Index an observation, and note cluster changes, such as a join, on the timeline."""
         frame, now_ms = message.frame, state.now_ns // 1_000_000
-        # A sample applies until the next sample. When a burst of changes has ended, record its
-        # result, because the next cycle may be hours away.
-        if self._unsampled_ms and now_ms - self._unsampled_ms >= self.segment.spacing.gap_ms:
-            self._add_sample(self._unsampled_ms)
         if frame.cluster != CLOCK:
             self.segment.index.add(message.sequence, message.subject, frame)
             if frame.channel not in {subjects.CLUSTER, subjects.CAPACITY}:

@@ -142,6 +142,23 @@ async def test_the_timeline_shows_the_result_of_a_cycle_during_the_quiet_period_
     assert [each[1:] for each in decoded(past, quiet_ms, quiet_ms)] == [[1, {"c1": 1}]]
 
 
+async def test_the_timeline_shows_a_pod_as_running_until_it_ends_after_a_quiet_period():
+    world = World()
+    world.join("c1", node("n1"))
+    world.proxies("c1", proxy("u1"))
+    world.cycle()
+    world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING, started=True))
+    quiet_ms = world.now_ns // 1_000_000 + 4000
+    world.now_ns += 8 * 10**9
+    world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.SUCCEEDED, started=True))
+    world.mark()
+    past = LogCache(WorldLog(world).connection, None, InlineFork())
+    await past.follow(live=False)
+
+    assert [each[1:] for each in decoded(past, quiet_ms, quiet_ms)] == [[0, {"c1": 1}]]
+    assert decoded(past)[-1][1:] == [0, {}]
+
+
 async def test_the_cache_stays_within_its_memory_limits(monkeypatch):
     monkeypatch.setattr(module, "MAX_PACKED_STATE_BYTES", 10_000)
     monkeypatch.setattr(module, "MAX_TIMELINE_BYTES", 300)
