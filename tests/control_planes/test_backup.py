@@ -228,7 +228,8 @@ async def test_an_outdated_backup_is_rejected_until_an_operator_accepts_it(feder
 async def test_the_documented_commands_stop_the_scheduler_and_restore_its_replicas(federation):
     plane = federation.planes["c1"]
     manifests = yaml.safe_load_all(await federation.mcs("manifests", "scheduler"))
-    (deployment,) = [item for item in manifests if item and item["kind"] == "Deployment"]
+    objects = {(item["kind"], item["metadata"]["name"]): item for item in manifests if item}
+    deployment = objects["Deployment", "mcs-scheduler"]
     await plane.apply([deployment])
     replicas = []
 

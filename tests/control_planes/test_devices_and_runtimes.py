@@ -94,11 +94,10 @@ def select(namespace, comparison):
     return [{"cel": {"expression": f'device.attributes["{namespace}.example.com"].{comparison}'}}]
 
 
-async def test_a_claim_with_a_selector_reaches_the_cluster_with_the_fewest_devices(
-    federation, namespace
-):
+async def test_a_claim_with_a_selector_reaches_the_cluster_that_ranks_last(federation, namespace):
     """The devices in c2 lack the attribute, so kube-scheduler reports a SchedulerError there."""
-    devices = {"c1": gpus(8, model="t4"), "c2": gpus(6), "c3": gpus(2, model="h100")}
+    # The default policy packs accelerators, so it prefers the nodes with fewer free devices.
+    devices = {"c1": gpus(2, model="t4"), "c2": gpus(6), "c3": gpus(8, model="h100")}
     for name, spec in devices.items():
         await install_driver(federation.planes[name], namespace, spec)
 
