@@ -122,7 +122,10 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def allow_remote_annotation(self) -> str:
-        """The annotation that lets a pod run remotely although it uses a feature of its source."""
+        """The annotation that lets a pod run remotely although it depends on its source.
+
+        For example, a pod with a mesh sidecar stays in its source by default.
+        """
         return self.key("allow-remote")
 
     @property
@@ -157,7 +160,7 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def injected_annotation(self) -> str:
-        """The proxy annotation that lists the pull secrets and amounts that other webhooks set."""
+        """The annotation that lists the pull secrets, requests and limits that webhooks added."""
         return self.key("injected")
 
     @property

@@ -190,9 +190,10 @@ def _confirm_join(
     *,
     is_explicit: bool,
 ) -> None:
-    """Require confirmation before clusters join the federation of the default credentials folder.
+    """Prompt before adding clusters to the federation in the default credentials folder.
 
-    That folder may be left over from an earlier installation.
+    That folder may be left over from an earlier installation. There is no prompt if the user chose
+    the folder (`is_explicit`).
     """
     names = ", ".join(site.name for site in sites)
     federation = f"the existing federation of {', '.join(folder.list_clusters())}"

@@ -21,7 +21,7 @@ ALL_USERS: Final = "system:authenticated"
 
 
 def build_placement_query_objects(keys: Keys, groups: Sequence[str] = ()) -> list[Json]:
-    """Build the PlacementQuery CRD, its admission policy, and the role that lets users query.
+    """Build the PlacementQuery CRD, its admission policy, and the ClusterRole for `kubectl mcs`.
 
     The role comes last in the list, so that the admission policy is applied before any user is
     allowed to create a PlacementQuery. The role is bound to `groups`, or else to all users.
@@ -36,7 +36,7 @@ def build_placement_query_objects(keys: Keys, groups: Sequence[str] = ()) -> lis
 
 
 def is_query_binding(manifest: Json) -> bool:
-    """Return whether a manifest is the binding that lets users query."""
+    """Return whether a manifest is the ClusterRoleBinding that lets users run `kubectl mcs`."""
     name = get_dict(manifest, "metadata")["name"]
     return (manifest["kind"], name) == ("ClusterRoleBinding", QUERIES_ROLE)
 

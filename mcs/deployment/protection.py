@@ -32,7 +32,10 @@ def build_disruption_budget(name: str, namespace: str) -> Json:
 
 
 def build_priority_quota(name: str, namespace: str) -> Json:
-    """Build the ResourceQuota without which GKE refuses pods with the PriorityClass of mcs."""
+    """Build a ResourceQuota that allows pods with the PriorityClass of mcs.
+
+    GKE refuses `system-cluster-critical` pods in a namespace that has no such quota.
+    """
     scope = {"scopeName": "PriorityClass", "operator": "In", "values": [PRIORITY_CLASS]}
     return {
         "apiVersion": "v1",

@@ -56,8 +56,8 @@ class DeploymentSettings(msgspec.Struct, frozen=True, kw_only=True):
         replicas: The number of pods.
         domain: The domain of the mcs annotations and labels.
         service_monitor: Whether to add a ServiceMonitor for the Prometheus Operator.
-        foreign_egress_policy: Whether only the administrator's NetworkPolicies decide which
-            outgoing connections the pods may open.
+        foreign_egress_policy: Whether to omit the NetworkPolicy rules that allow all egress,
+            because the administrator's own policies allow the necessary connections.
         variables: Further environment variables, by the command that gets them, such as `agent`.
     """
 

@@ -97,7 +97,10 @@ async def run_all_checks(
 async def read_cluster_facts(
     cluster: Cluster, known: ClusterFacts, kubeconfig: str = ""
 ) -> ClusterFacts:
-    """Collect the facts of a cluster, with a second client that impersonates its agent."""
+    """Collect the data that `mcs check` needs about a cluster.
+
+    For dry runs, this opens a second API client that impersonates the agent's ServiceAccount.
+    """
     user = f"system:serviceaccount:{known.namespace}:{AGENT_APP}"
     headers = build_impersonation_headers({"as": user})
     agent = await connect(kubeconfig, known.context, connections=CONNECTIONS, impersonation=headers)

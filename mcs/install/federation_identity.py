@@ -30,7 +30,10 @@ _SECRETS: Final = {SERVER_SECRET: SERVER_NAMESPACE, _AGENT_SECRET: NAMESPACE}
 
 
 async def compare_credentials(site: InstallationSite, folder: CredentialsFolder) -> dict[str, bool]:
-    """Map the name of each NATS Secret in a cluster to whether it contains the CA of `folder`."""
+    """Check which of a cluster's Secrets with NATS credentials were created from `folder`.
+
+    The result maps each Secret's name to True if the Secret contains the folder's CA certificate.
+    """
     own = (folder.path / CA).read_bytes().strip() if folder.exists() else b""
     matches = {}
     for name, namespace in _SECRETS.items():
@@ -63,7 +66,10 @@ async def _check_membership(site: InstallationSite, folder: CredentialsFolder) -
 
 
 def _check_not_revoked(site: InstallationSite, folder: CredentialsFolder) -> None:
-    """Refuse to give new credentials to an installed component after `mcs nats remove`."""
+    """Raise `BadSettings` if `mcs nats remove` revoked an installed component's credentials.
+
+    Otherwise, `mcs install` would undo the revocation by creating new credentials.
+    """
     members = folder.list_members()
     for role, process in PROCESS_BY_ROLE.items():
         name = site.name if role is NatsRole.CLUSTER else DEFAULT_MEMBER_NAME
@@ -75,7 +81,10 @@ def _check_not_revoked(site: InstallationSite, folder: CredentialsFolder) -> Non
 
 
 async def check_federation(sites: Sequence[InstallationSite], folder: CredentialsFolder) -> bool:
-    """Return whether the folder has an existing federation to which all of `sites` are new.
+    """Check that the clusters in `sites` can be installed with a credentials folder.
+
+    Returns:
+        True if the folder already has a federation, and none of these clusters belongs to it yet.
 
     Raises:
         BadSettings: A cluster belongs to another federation, or the folder's federation is gone.
@@ -97,7 +106,7 @@ async def check_federation(sites: Sequence[InstallationSite], folder: Credential
 
 
 async def check_nats_host(site: InstallationSite, folder: CredentialsFolder) -> None:
-    """Check that a cluster is still the one in which `mcs install` put the folder's NATS server.
+    """Check that a cluster still has the NATS server that `mcs install` set up from `folder`.
 
     Raises:
         BadSettings: The context now refers to another cluster, or mcs was removed from it.

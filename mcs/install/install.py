@@ -57,7 +57,13 @@ _PLACEHOLDER_URL: Final = "tls://ADDRESS:4222"
 
 
 class _SitePlan(NamedTuple):
-    """The objects to apply to a cluster, with notes on kept changes and on withheld access."""
+    """The manifests that `mcs install` will apply to one cluster, and messages for the user.
+
+    Attributes:
+        objects: The manifests.
+        kept: Messages about manual changes that the manifests preserve.
+        warnings: Messages about access that is not granted, for example because it was revoked.
+    """
 
     objects: list[Json]
     kept: list[str]
@@ -75,8 +81,8 @@ async def install(
     This is idempotent: objects that are already correct are not changed. Installed settings that
     the options do not name are kept.
 
-    If all of the clusters are new to the folder's existing federation, `confirm_join` is called
-    before anything changes. It raises an exception to stop the installation.
+    If the folder already has a federation that contains none of these clusters, `confirm_join` is
+    called before anything changes. It raises an exception to stop the installation.
 
     Raises:
         NotReady: A component cannot be installed or does not start. The message gives a remedy.
@@ -181,7 +187,7 @@ async def _plan(
     folder: CredentialsFolder,
     earlier_clusters: Sequence[str],
 ) -> tuple[InstallLayout, dict[str, _SitePlan]]:
-    """Return the layout, and the plan of each cluster by its name."""
+    """Choose where NATS, the scheduler and the web UI run, and build each cluster's manifests."""
     layout = await choose_layout(sites, folder, options)
     check_nats_port(options.nats_port, layout.server, sites, folder)
     defaults = _build_objects_by_cluster(sites, layout, options, folder)

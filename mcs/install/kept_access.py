@@ -25,7 +25,10 @@ _EXEC_GRANT: Final = f"rolebinding/{EXEC_ROLE}"
 async def keep_namespace_access(
     site: InstallationSite, objects: list[Json], name: str, earlier_clusters: Collection[str]
 ) -> list[str]:
-    """Edit `objects` so that they do not restore revoked namespace access. Return warnings.
+    """Edit the manifests so that they do not restore revoked access to a namespace.
+
+    For example, a `from.multicluster-scheduler/…` label or the RoleBinding for `kubectl exec` stays
+    absent if an administrator removed it. Return warnings for the user.
 
     Args:
         site: The cluster.
@@ -62,7 +65,11 @@ async def keep_namespace_access(
 
 
 def _warn_about_unshared_peers(site: InstallationSite, name: str, labels: Json) -> list[str]:
-    """Warn if a namespace is open to more clusters than its own pods may run in."""
+    """Return a warning if a namespace opens its Services to only some of its peer clusters.
+
+    The peers are the clusters whose pods the namespace accepts. The namespace's own pods cannot run
+    in a peer to which its Services are closed.
+    """
     targets = list_targets_of_services(cast(dict[str, str], labels))
     peers = {key.removeprefix(SOURCE_LABELS) for key in labels if key.startswith(SOURCE_LABELS)}
     missing = sorted(peer for peer in peers - {ALL_SOURCES} if not includes_target(targets, peer))
@@ -97,7 +104,10 @@ def _list_earlier_grants(stored: Json, current: Json, clusters: Collection[str])
 
 
 async def keep_query_access(site: InstallationSite, objects: list[Json]) -> list[str]:
-    """Edit `objects` so that the same users as before may send queries, and return warnings."""
+    """Edit the manifests so that a reinstallation does not change who may use `kubectl mcs`.
+
+    Return a warning if the ClusterRoleBinding for that command was removed.
+    """
     binding = next(filter(is_query_binding, objects), None)
     if binding is None:
         return []
@@ -114,7 +124,7 @@ async def keep_query_access(site: InstallationSite, objects: list[Json]) -> list
 
 
 def describe_missing_query_binding(site: InstallationSite) -> str:
-    """Return the effect of a missing binding for queries, and the remedy."""
+    """Return the warning for a cluster that lacks the ClusterRoleBinding for `kubectl mcs`."""
     return (
         f"{site.name} has no ClusterRoleBinding {QUERIES_ROLE}, so ordinary users cannot use "
         f"`kubectl mcs`. To allow a group, run: mcs install {site.context} --query-group GROUP"

@@ -55,7 +55,10 @@ _WEBHOOKS: Final = "MutatingWebhookConfiguration"
 async def keep_changed_fields(
     site: InstallationSite, objects: Sequence[Json]
 ) -> tuple[list[Json], list[str]]:
-    """Return `objects` with the cluster's changes, and a description of each changed object."""
+    """Copy changes to installed objects, such as a raised memory limit, into the new manifests.
+
+    Return the adjusted manifests, and messages that list the preserved fields.
+    """
     notes = []
 
     async def adjust(original: Json) -> Json:
@@ -79,7 +82,7 @@ async def keep_changed_fields(
 
 
 def list_field_managers(stored: Json, path: _Path) -> set[str]:
-    """Return the clients that have written a field of an object, or a part of that field."""
+    """Return the managers in `managedFields` that own the field at `path`, or a part of it."""
     managers = set()
     for entry in get_list(get_dict(stored, "metadata"), "managedFields"):
         fields = entry.get("fieldsV1")
@@ -103,7 +106,10 @@ def _list_default_paths(manifest: Json) -> list[_Path]:
 
 
 def _keep_changed_defaults(manifest: Json, stored: Json) -> list[str]:
-    """Copy changes and removals from `stored` to `manifest`, and return the fields' names."""
+    """Update `manifest` with the defaults that someone changed or removed in the cluster.
+
+    `stored` is the installed object. Return the names of the affected fields, such as `resources`.
+    """
     paths = _list_default_paths(manifest)
     if paths:
         metadata, names = get_dict(manifest, "metadata"), " ".join(path[-1] for path in paths)
@@ -124,7 +130,11 @@ def _keep_changed_defaults(manifest: Json, stored: Json) -> list[str]:
 
 
 async def _keep_egress_limits(site: InstallationSite, spec: Json, stored: Json) -> None:
-    """Keep an upgrade from allowing all egress where the administrator's policies limit it."""
+    """Remove the allow-all egress rule from a NetworkPolicy's new `spec`, if necessary.
+
+    The rule is removed if the installed policy `stored` has no egress rules, but another policy in
+    the namespace does. An upgrade would otherwise override the administrator's limits.
+    """
     if "egress" in spec and _look_up(stored, ("spec", "egress")) is None:
         namespace = str(get_dict(stored, "metadata")["namespace"])
         for each in (await site.api.list(NETWORK_POLICIES, namespace=namespace)).items:
@@ -137,7 +147,11 @@ async def _keep_egress_limits(site: InstallationSite, spec: Json, stored: Json) 
 
 
 def _keep_platform_exclusions(manifest: Json, stored: Json) -> None:
-    """Keep a platform's additions to webhook selectors, because the platform would restore them."""
+    """Copy into `manifest` the expressions that a platform added to the webhooks' selectors.
+
+    For example, AKS excludes its own namespaces, and would add that expression again if mcs removed
+    it.
+    """
     for webhook in get_list(manifest, "webhooks"):
         for field in webhook.keys() & {"namespaceSelector", "objectSelector"}:
             path = ("webhooks", str(webhook["name"]), field)

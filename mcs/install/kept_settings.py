@@ -139,10 +139,13 @@ def keep_installed_settings(
 def configure_nats_connection(
     site: InstallationSite, manifest: Json, proxy_secret: str | None
 ) -> None:
-    """Give a Deployment the cluster's own URL of NATS, and its proxy.
+    """Set the NATS URL and the HTTP proxy in the manifest of an mcs Deployment.
 
-    A new Deployment connects in the same way as the agent. If `proxy_secret` is None, the installed
-    proxy is kept.
+    A URL that an administrator set on the installed Deployment is kept until the address of NATS
+    changes. A new Deployment copies the URL and the HTTP proxy from the agent's Deployment.
+
+    `proxy_secret` names the Secret that contains `HTTPS_PROXY`. Pass "" for no HTTP proxy, or None
+    to keep the installed setting.
     """
     metadata, container = get_dict(manifest, "metadata"), _get_manifest_container(manifest)
     url = next((each for each in get_list(container, "env") if each["name"] == "MCS_NATS"), None)

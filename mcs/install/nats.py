@@ -152,7 +152,11 @@ async def install_nats_server(
 def choose_nats_address(
     folder: CredentialsFolder, service: ServiceAddress, port: int | None = None
 ) -> ServiceAddress:
-    """Return the address of the Service, unless the user chose one with `mcs nats init --host`."""
+    """Return the address at which clients should connect to NATS.
+
+    A host that the user chose with `mcs nats init --host` takes precedence over the address of the
+    NATS Service.
+    """
     url = urlsplit(folder.url if folder.exists() else "")
     if url.hostname is None or url.hostname in {
         *_LOOPBACK_HOSTS,
@@ -178,7 +182,11 @@ def _is_ip_address(host: str) -> bool:
 def _list_needed_members(
     folder: CredentialsFolder, clusters: Sequence[str], *, ui: bool
 ) -> list[NatsMember]:
-    """Return the members to create. A removed auditor is recreated only for the web UI."""
+    """Return the NATS members for which `mcs install` must provide credentials.
+
+    If the folder already exists, the auditor is included only if the web UI needs it, because an
+    administrator may have removed that member on purpose.
+    """
     members = list_initial_members(clusters)
     if ui or not folder.exists():
         return members
@@ -188,7 +196,7 @@ def _list_needed_members(
 async def plan_nats_objects(
     site: InstallationSite, *, checksum: str = "", port: int | None = None
 ) -> tuple[list[Json], list[str]]:
-    """Return the objects of the NATS server for a cluster, and notes on the kept changes."""
+    """Return the NATS server's manifests, and messages about the manual changes that they keep."""
     service = await site.read_if_exists(SERVICES, NATS_SERVICE, SERVER_NAMESPACE)
     ports = (cast(int, each["port"]) for each in get_list(get_dict(service, "spec"), "ports"))
     fixed_user = site.platform is not Platform.OPENSHIFT or await _runs_as_fixed_user(site)
@@ -199,7 +207,10 @@ async def plan_nats_objects(
 
 
 async def _runs_as_fixed_user(site: InstallationSite) -> bool:
-    """Return whether NATS already runs with a fixed user ID, which then owns the stored files."""
+    """Return whether the installed NATS server runs with an explicit `runAsUser`.
+
+    That user owns the files on the server's volume, so an upgrade must keep the ID.
+    """
     try:
         server = await site.api.get(STATEFUL_SETS, NATS_SERVICE, namespace=SERVER_NAMESPACE)
     except NotFound:
@@ -339,7 +350,7 @@ async def _wait_for_address(
 
 
 async def _is_reachable(folder: CredentialsFolder) -> bool:
-    """Return whether this machine reaches the NATS server, directly or through a proxy."""
+    """Return whether this machine reaches the NATS server, directly or through an HTTP proxy."""
     url = urlparse(folder.url)
     login = folder.get_login(NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME))
     try:

@@ -46,7 +46,9 @@ _AWS_PREFIX: Final = "service.beta.kubernetes.io/aws-load-balancer-"
 
 
 async def check_nats_storage(site: InstallationSite) -> None:
-    """Check that the volume claim of NATS can be bound, if the user may read the storage objects.
+    """Check that the cluster can bind the PersistentVolumeClaim of NATS.
+
+    The check is skipped if the user may not read storage objects, such as StorageClasses.
 
     Raises:
         NotReady: The claim would stay Pending.
@@ -71,7 +73,7 @@ async def _has_prepared_volume(site: InstallationSite) -> bool:
 
 
 async def _list_storage_steps(site: InstallationSite) -> list[str]:
-    """Return the steps after which the cluster has a working default StorageClass."""
+    """Return instructions for setting up a default StorageClass, or [] if one already works."""
     classes = (await site.api.list(_CLASSES)).items
     defaults = [
         each

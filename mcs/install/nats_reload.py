@@ -56,7 +56,11 @@ async def reload_nats(folder: CredentialsFolder) -> None:
 
 
 async def _check_certificates(folder: CredentialsFolder, url: str, unchecked: set[str]) -> None:
-    """Check that each server that `url` leads to presents the folder's certificate."""
+    """Check that the NATS servers behind `url` present the certificate in `folder`.
+
+    A load balancer may choose any server, so this connects several times. The ID of each server
+    that responds is removed from `unchecked`.
+    """
     wanted = x509.load_pem_x509_certificate((folder.server / CERTIFICATE).read_bytes())
     for _ in range(_CONNECTIONS_PER_SERVER * len(unchecked)):
         async with _connect_as(folder, url, NatsRole.OPERATOR) as operator:

@@ -49,7 +49,8 @@ def check_nats_port(
     """Check that `--nats-port` can take effect without disconnecting a cluster.
 
     Raises:
-        BadSettings: The command does not name the cluster of NATS, or omits a member.
+        BadSettings: `mcs install` does not manage the NATS server, or the command omits a cluster
+            of the federation.
     """
     if port is None or not folder.exists() or port == urlsplit(folder.url).port:
         return
@@ -69,7 +70,7 @@ async def check_proxy_secret(site: InstallationSite, name: str) -> None:
     """Check that a cluster has the Secret that `--proxy-secret` names.
 
     Raises:
-        BadSettings: The Secret is missing, or does not set a proxy.
+        BadSettings: The Secret is missing, or does not set `HTTPS_PROXY`.
     """
     data = get_dict(await site.read_if_exists(SECRETS, name, NAMESPACE), "data")
     if not data.keys() & {"HTTPS_PROXY", "https_proxy"}:

@@ -59,8 +59,9 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
         reservable_percent: The share of each cluster's nodes that can be reserved, or None to keep
             the installed share.
         nats_port: The port of the NATS Service, or None to keep the installed port.
-        proxy_secret: The Secret with the pods' proxy variables, "" for none, or None to keep it.
-        query_groups: The groups that may use `kubectl mcs`. If empty, the installed subjects stay.
+        proxy_secret: The name of the Secret with `HTTPS_PROXY`, "" for no HTTP proxy, or None to
+            keep the installed setting.
+        query_groups: The groups that may use `kubectl mcs`. If empty, access does not change.
     """
 
     clusters: Sequence[str]

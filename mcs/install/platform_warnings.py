@@ -27,7 +27,7 @@ _POLL_S: Final = 3.0
 async def warn_about_platforms_afterwards(
     sites: Sequence[InstallationSite], progress: InstallProgress
 ) -> AsyncIterator[None]:
-    """Show the platform warnings when the context exits.
+    """Warn about conflicts with each cluster's platform and add-ons when the context exits.
 
     The warnings also appear after a `NotReady` error, because they may explain that error.
     """
@@ -47,7 +47,7 @@ async def warn_about_platforms_afterwards(
 
 
 async def _read_facts(site: InstallationSite) -> ClusterFacts:
-    """Read the facts of a cluster, after giving its virtual nodes time to become reachable."""
+    """Collect a cluster's data for `mcs check`, waiting briefly for virtual nodes to respond."""
     known = ClusterFacts(context=site.context, namespace=NAMESPACE)
     for _ in range(_ATTEMPTS):
         facts = await read_cluster_facts(site.api, known)

@@ -44,13 +44,18 @@ def contains(stored: object, wanted: object) -> bool:
 
 
 def _contains_expressions(stored: Sequence[Json], wanted: Sequence[Json]) -> bool:
-    """Return whether the stored and wanted expressions match, ignoring platform exclusions."""
+    """Return whether two lists of `matchExpressions` agree.
+
+    `stored` may have extra expressions with which a platform, such as AKS, excludes its objects.
+    """
     own = [each for each in stored if each in wanted or not _is_platform_exclusion(each, wanted)]
     return len(own) == len(wanted) and all(any(contains(a, b) for a in own) for b in wanted)
 
 
 def _is_platform_exclusion(expression: Json, wanted: Sequence[Json]) -> bool:
-    """Return whether a platform may have added an expression to exclude its own objects.
+    """Return whether a selector expression looks like an exclusion that a platform added.
+
+    An example is an expression that excludes the namespace `kube-system` from a webhook.
 
     An expression does not qualify if it excludes a user's namespace, or if it uses a label key that
     is already in the selector of mcs.
@@ -64,7 +69,10 @@ def _is_platform_exclusion(expression: Json, wanted: Sequence[Json]) -> bool:
 
 
 def build_drift_patch(wanted: Mapping[str, object], stored: Mapping[str, object]) -> Json | None:
-    """Return a merge patch that restores the fields outside the metadata, or None if they match."""
+    """Return a merge patch that resets `stored` to the values in `wanted`, ignoring metadata.
+
+    The result is None if `stored` already has those values.
+    """
     patch = {
         key: value
         for key, value in wanted.items()

@@ -159,7 +159,8 @@ def observe_proxy(
     """Return the observation of a proxy, with the facts that the scheduler needs to place it.
 
     The facts describe the pod that the user wrote. If that pod is invalid or too large for the log,
-    the observation reports the problem instead. `labels` and `is_target` describe its cluster.
+    the observation reports the problem instead. `labels` are the source's cluster labels, and
+    `is_target` says whether the source also has the target role.
     """
     ended, ungated = get_phase(pod).ended, is_ungated(pod, keys)
     declared_group = parse_pod_group_leniently(pod, keys)
@@ -332,7 +333,11 @@ def _describe_scheduling_gates(pod: Pod) -> str:
 
 
 def _select_reported_annotations(pod: Pod, keys: Keys) -> dict[str, str]:
-    """Return the annotations that clients set on a delegate, up to `MAX_OBSERVED_BYTES`."""
+    """Return the annotations of a delegate that should be copied to its proxy.
+
+    These are the annotations that users and controllers in the target set, up to a total size of
+    `MAX_OBSERVED_BYTES`.
+    """
     annotations = get_unmirrored_annotations(pod, keys)
     written = set(annotations if pod.client_annotations is None else pod.client_annotations)
     kept, size = {}, 0

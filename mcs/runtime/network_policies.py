@@ -116,7 +116,10 @@ class NetworkPolicyAuthorizer:
         return evaluate(policies, pod.namespace, peer, port, names)
 
     def describe_pod(self, address: str, namespace: str, labels: Labels) -> IngressClient:
-        """Return a pod as one end of a connection."""
+        """Return the attributes by which a NetworkPolicy can select a pod.
+
+        The result combines the arguments with the labels of the pod's namespace.
+        """
         cached = self._namespaces.get(namespace)
         namespace_labels = (cached.metadata.labels if cached else None) or {}
         return IngressClient(address, namespace, namespace_labels, labels)

@@ -24,7 +24,10 @@ MAX_SINGLE_WRITES: Final = 32
 
 
 def may_be_refusal(error: ClusterError) -> bool:
-    """Return whether admission may have caused an error. A webhook can choose any status code."""
+    """Return whether an error may mean that an admission webhook or policy denied the request.
+
+    A webhook can choose any status code, so only overload and connection failures are ruled out.
+    """
     return not isinstance(error, Busy) and not (isinstance(error, Unreachable) and not error.code)
 
 
@@ -37,7 +40,9 @@ async def patch_pod_skipping_refused_keys(
     *,
     is_refusal: Callable[[ClusterError], bool] = may_be_refusal,
 ) -> tuple[Pod, dict[MetadataKey, str]]:
-    """Apply a patch, except for the copied labels and annotations that the API server refuses.
+    """Patch a pod, skipping any labels and annotations that the API server refuses.
+
+    Only the keys that mcs copies between a proxy and its delegate can be skipped.
 
     After a refusal, each key gets its own request. The rest of the patch comes last, because a
     controller that sees a finished pod expects the pod's results in its annotations.

@@ -46,7 +46,10 @@ _PARSING_ERRORS: Final = (
 
 
 class NodeCertificate:
-    """The certificate for one IP address, which is self-signed until the cluster issues one."""
+    """The serving certificate of an agent's virtual nodes, for the agent's IP address.
+
+    The certificate is self-signed until the cluster's signer issues a replacement.
+    """
 
     def __init__(self, address: str) -> None:
         self._address = address
@@ -69,13 +72,15 @@ class NodeCertificate:
         self._contexts.add(context)
 
     def create_request(self) -> bytes:
-        """Generate a private key, and return the PEM request for its certificate."""
+        """Generate a private key, and return a certificate signing request for it, as PEM."""
         key = ec.generate_private_key(ec.SECP256R1())
         self._requested_key = encode_key_pem(key)
         return _build_request(self._address, key).public_bytes(serialization.Encoding.PEM)
 
     def install(self, chain: bytes) -> float:
-        """Present the certificate that was issued for the last request to all new connections.
+        """Use a newly issued certificate for all new connections.
+
+        `chain` must have been issued for the latest result of `create_request`.
 
         Returns:
             The Unix time at which the certificate is due for renewal.
@@ -95,7 +100,9 @@ class NodeCertificate:
 
 
 def parse_requested_address(request_pem: bytes) -> str:
-    """Return the IP address in a request of `NodeCertificate`, or "" for any other request.
+    """Return the IP address in a certificate signing request.
+
+    The result is "" unless the request has the form that `NodeCertificate` creates.
 
     The signer uses a different parser, which might find subject names that this parser overlooks.
     This function therefore builds the expected request for the address, and requires both requests

@@ -41,7 +41,7 @@ PathPredicate = Callable[[str], Awaitable[bool]]
 
 
 def remove_token(path: str) -> str:
-    """Return a webhook's URL path without its token."""
+    """Remove the random token from a webhook's URL path: `/evict/3f9c` becomes `/evict`."""
     return "/" + path.split("/")[1]
 
 

@@ -73,7 +73,7 @@ def find_network_proxy(url: str, proxy_url: str | None = None) -> NetworkProxy |
 
 
 class ConnectionRoute(msgspec.Struct, frozen=True):
-    """The TLS and proxy settings for connections to one server.
+    """The TLS settings and the HTTP or SOCKS5 proxy for connections to one server.
 
     Attributes:
         tls: The TLS context, or None for plain connections.
@@ -155,10 +155,10 @@ async def _open_socks_tunnel(proxy: SplitResult, host: str, port: int) -> _Strea
 async def _open_http_tunnel(
     proxy: SplitResult, host: str, port: int, tls: ssl.SSLContext | None
 ) -> _Streams:
-    """Open a tunnel with CONNECT.
+    """Connect to `host` through an HTTP proxy, with a CONNECT request.
 
-    python-socks would discard the bytes that arrive together with the proxy's response, such as the
-    greeting of a NATS server.
+    This function does not use python-socks, because that library discards bytes that arrive
+    together with the HTTP proxy's response, such as the greeting of a NATS server.
     """
     server = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     lines = [f"CONNECT {server} HTTP/1.1", f"Host: {server}"]

@@ -212,7 +212,10 @@ class CredentialsFolder:
         return [each.name for each in self.list_members() if each.role is NatsRole.CLUSTER]
 
     def list_server_hosts(self) -> list[str]:
-        """Return the hosts in the server's certificate, except those that every server has."""
+        """Return the host names and IP addresses in the NATS server's certificate.
+
+        The result omits the hosts that mcs always adds, such as `localhost`.
+        """
         file = self.server / CERTIFICATE
         hosts = list_certificate_hosts(_read_certificate(file)) if file.exists() else []
         return [host for host in hosts if host not in SERVER_HOSTS]
@@ -291,7 +294,10 @@ class CredentialsFolder:
         return file.read_text() if file.exists() else ""
 
     def save_service_host(self, host: str) -> None:
-        """Record the Service's address, to distinguish it from a host that the user chooses."""
+        """Save the address of the NATS Service in the folder.
+
+        A later `mcs install` can then distinguish this address from a host that the user chose.
+        """
         with _translate_os_errors(self.path):
             _write(self.path / _SERVICE_HOST, host.encode())
 

@@ -7,7 +7,7 @@ It differs from nats-py 2.17 in these ways:
   stream, and would do so again after each restart. This client replaces invalid bytes in a subject
   and ignores an invalid status line.
 - It reloads the TLS certificates for each connection, so that renewing them needs no restart.
-- It connects through a proxy, or starts with the TLS handshake, where that is necessary.
+- It connects through an HTTP proxy, or starts with the TLS handshake, where necessary.
 - It always reconnects. nats-py closes permanently after most errors from the server, and stops
   reconnecting after an unexpected exception.
 - It closes connections promptly. nats-py waits for an unresponsive server to confirm the close, for

@@ -1,8 +1,8 @@
-"""Opens a connection to NATS by whichever path the network and the server allow.
+"""Opens a connection to NATS, either directly or through an HTTP proxy.
 
 The client detects two properties of the connection automatically:
 
-- The connection is direct, or it goes through the proxy in `HTTPS_PROXY`. A direct connection is
+- The connection is direct, or it uses the HTTP proxy in `HTTPS_PROXY`. A direct connection is
   preferred, because some platforms set that variable in every pod, and many proxies allow only
   port 443.
 - The server sends its greeting before the TLS handshake, or it expects the handshake first, as a
@@ -37,13 +37,16 @@ _IN_CLUSTER_SUFFIXES: Final = (".svc", ".cluster.local", f".{SERVER_NAMESPACE}",
 
 
 class NatsTcpTransport(TcpTransport):
-    """A transport that can use a proxy, and closes promptly even if the server is unresponsive."""
+    """A TCP connection to NATS, which may go through an HTTP or SOCKS5 proxy.
+
+    The connection closes promptly even if the server is unresponsive.
+    """
 
     is_encrypted = False
     _greeting = b""
 
     async def dial(self, uri: ParseResult, proxy: NetworkProxy | None) -> None:
-        """Open the TCP connection or the tunnel."""
+        """Connect to the server, through the HTTP or SOCKS5 proxy if `proxy` is set."""
         host, port = uri.hostname or "", uri.port or 0
         async with asyncio.timeout(_STEP_S * 2 if proxy else _STEP_S):
             reader, writer = await (
@@ -93,7 +96,7 @@ class NatsTcpTransport(TcpTransport):
 
 
 class _NatsWebSocket(WebSocketTransport):
-    """A WebSocket transport that can use a proxy."""
+    """A WebSocket connection to NATS, which may go through an HTTP or SOCKS5 proxy."""
 
     is_encrypted = False
 
@@ -129,7 +132,7 @@ async def open_transport(
         tls_name: The name to expect in the server's certificate.
 
     Raises:
-        OSError: No path leads to the server.
+        OSError: The server is unreachable, both directly and through any configured HTTP proxy.
     """
 
     async def open_through(proxy: NetworkProxy | None) -> NatsTransport:
@@ -227,7 +230,9 @@ async def _race(
     other: _Attempt,
     explain: Callable[[BaseException, BaseException], BaseException],
 ) -> NatsTransport:
-    """Return the transport that opens first.
+    """Try two ways to connect to NATS, and return the connection that opens first.
+
+    The attempt `other` starts only if `preferred` fails or is slow.
 
     If both attempts fail, `explain` receives their errors and returns the exception to raise.
     """

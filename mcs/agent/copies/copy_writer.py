@@ -100,7 +100,7 @@ class CopyWriter:
                 await self._delete_unchanged(key, existing)
 
     async def is_managed(self, key: CopyKey) -> bool:
-        """Return whether a copy exists, and no other client has taken it over."""
+        """Return whether a copied ConfigMap or Secret exists and is still managed by mcs."""
         with contextlib.suppress(NotFound):
             return await self._read_copy(key) is not None
         return False

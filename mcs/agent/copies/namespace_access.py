@@ -118,7 +118,11 @@ class NamespaceAccessController:
         return None
 
     async def _clean_up(self, namespace: str) -> bool:
-        """Clean up a disabled namespace, and return whether its binding may be deleted."""
+        """Clean up a namespace that is no longer enabled for mcs.
+
+        Return True once the agent may delete the RoleBinding that gives it access to the namespace,
+        or False if the caller must try again later.
+        """
         now_s = self._clock.monotonic()
         elapsed_s = now_s - self._disabled_s.setdefault(namespace, now_s)
         if elapsed_s < CLEANUP_DELAY_S:

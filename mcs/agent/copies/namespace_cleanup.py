@@ -38,7 +38,7 @@ _logger = logging.getLogger(__name__)
 
 
 class _Leftover(NamedTuple):
-    """An object of mcs, and the pods that still use it."""
+    """An object that mcs created in a now disabled namespace, and the pods that still use it."""
 
     kind: Kind[Any]
     metadata: Metadata
@@ -46,7 +46,11 @@ class _Leftover(NamedTuple):
 
 
 class NamespaceCleaner:
-    """A client that deletes the objects of mcs in a namespace, or gives them owners."""
+    """A client that cleans up the objects that mcs created in a namespace.
+
+    Unused objects are deleted. An object that pods still use gets those pods as its owners, so that
+    Kubernetes deletes it after the last pod.
+    """
 
     def __init__(self, cluster: Cluster, keys: Keys) -> None:
         self._cluster = cluster
@@ -54,7 +58,7 @@ class NamespaceCleaner:
         self._copies = CopyWriter(cluster, keys)
 
     async def clean_up(self, namespace: str) -> None:
-        """Ensure that no object of mcs outlives the pods that run in a namespace now.
+        """Delete each object of mcs in a namespace, or make the pods that use it its owners.
 
         Raises:
             ClusterError: A request failed, or an object has just changed. Try again.
@@ -82,7 +86,10 @@ class NamespaceCleaner:
                     yield _Leftover(kind, metadata, [pod for pod in pods if self._uses(pod, key)])
 
     async def _find_services(self, namespace: str, pods: Sequence[Pod]) -> AsyncIterator[_Leftover]:
-        """Yield the copies of Services, the name Services and the EndpointSlices of the gateway."""
+        """Yield the Services and EndpointSlices that mcs created in a namespace.
+
+        These are copied Services, name Services, and the EndpointSlices of the gateway.
+        """
         keys = self._keys
         services = (await self._cluster.list(SERVICES, namespace=namespace)).items
         for item in services:
@@ -115,9 +122,10 @@ class NamespaceCleaner:
         return owner is not None and owner.source == source
 
     def _uses(self, pod: Pod, key: CopyKey) -> bool:
-        """Return whether a pod uses a copy.
+        """Return whether a pod uses a copied ConfigMap or Secret.
 
-        A delegate with an invalid copies annotation counts as using every copy from its source.
+        A delegate lists its copies in an annotation. If that annotation is invalid, the delegate
+        counts as using every copy from its source cluster.
         """
         annotation = (pod.metadata.annotations or {}).get(self._keys.copies_annotation, "")
         used = decode_copies_annotation(annotation)

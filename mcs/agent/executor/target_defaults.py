@@ -1,4 +1,4 @@
-"""The changes that let a delegate receive the defaults of its namespace in the target."""
+"""Adjusts a delegate's spec, so that it gets the target's user IDs and image pull secrets."""
 
 from __future__ import annotations
 
@@ -15,7 +15,11 @@ from mcs.projections.placement import Placement
 
 
 def prefer_ids_of_target(spec: Json, user_pod: str, namespace: Namespace | None) -> None:
-    """Remove the source's user and group IDs from a spec, if the namespace has its own IDs."""
+    """Let an OpenShift target assign the user and group IDs of a delegate.
+
+    If `namespace` has an OpenShift ID range, this removes from `spec` the IDs that admission in the
+    source added. `user_pod` is the encoded pod from the source, which lists those IDs.
+    """
     # A substring search is cheaper than decoding every pod.
     if ADMITTED_IDS in user_pod:
         remove_admitted_ids(spec, decode_user_pod_sent_to_target(user_pod).admitted_ids, namespace)
@@ -24,9 +28,11 @@ def prefer_ids_of_target(spec: Json, user_pod: str, namespace: Namespace | None)
 async def add_pull_secrets_of_target(
     cluster: Cluster, placement: Placement, spec: Json, user_pod: str
 ) -> None:
-    """Add the target ServiceAccount's pull secrets if a webhook in the source injected others.
+    """Add the image pull secrets of the target's ServiceAccount to a delegate's spec, if needed.
 
-    Kubernetes adds the secrets of a ServiceAccount only to a pod that has no pull secrets.
+    Kubernetes adds the secrets of a ServiceAccount only to a pod that has no pull secrets. If a
+    webhook in the source injected a pull secret, the delegate would therefore lack the target's
+    secrets.
 
     Raises:
         ClusterError: The ServiceAccount cannot be read. A later attempt may succeed.

@@ -1,4 +1,4 @@
-"""Events that report a pod's use of a source cluster feature, such as a service mesh."""
+"""Kubernetes Events for pods that depend on their source, for example on its service mesh."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ MAY_NOT_WORK_REMOTELY: Final = "MayNotWorkRemotely"
 
 
 def record_feature_events(context: AgentContext, proxy: Pod) -> None:
-    """Record why a new proxy stays in its source, or why it may fail in another cluster."""
+    """Record Events on a new proxy that depends on its source, for example on a service mesh.
+
+    Each Event says why the pod stays in its source, or why it may fail in another cluster.
+    """
     spec = msgspec.json.decode(proxy.origin.spec) if proxy.origin else None
     may_stay = proxy.spec.scheduler_name != SCHEDULER_NAME
     labels, is_target = context.settings.all_labels, TARGET in context.settings.roles

@@ -1,4 +1,7 @@
-"""Back-off for copying a delegate's labels and annotations after the source has refused them."""
+"""Back-off for labels and annotations that cannot be copied from a delegate to its proxy.
+
+For example, an admission webhook in the source may refuse an annotation.
+"""
 
 from __future__ import annotations
 
@@ -24,14 +27,20 @@ class _KeyBackoff(NamedTuple):
 
 
 class RefusedMetadataTracker:
-    """A record of the keys that the status patches of each proxy must omit for a while."""
+    """A record of the labels and annotations that the source's API server refused on each proxy.
+
+    During a back-off, the agent does not copy these keys from the delegate to the proxy.
+    """
 
     def __init__(self, context: AgentContext) -> None:
         self._context = context
         self._backoffs: dict[str, _KeyBackoff] = {}
 
     def record(self, proxy: Pod, refused: Mapping[MetadataKey, str]) -> None:
-        """Start or extend the back-off of a proxy, and warn about newly refused keys."""
+        """Start or extend the back-off for labels and annotations that the API server refused.
+
+        `refused` has the error message for each key. New keys cause a warning Event on the proxy.
+        """
         uid, now_s = proxy.metadata.uid, self._context.clock.monotonic()
         before = self._backoffs.get(uid, _KeyBackoff(frozenset(), 0.0, 0.0))
         if new := [key for key in refused if key not in before.keys]:
@@ -43,14 +52,17 @@ class RefusedMetadataTracker:
         self._backoffs[uid] = _KeyBackoff(keys, delay_s, now_s + delay_s)
 
     def get_remaining_s(self, uid: str) -> float | None:
-        """Return the seconds until a proxy's refused keys are tried again, or None."""
+        """Return the seconds left in a proxy's back-off, or None if it is not in back-off."""
         backoff = self._backoffs.get(uid)
         remaining_s = backoff.until_s - self._context.clock.monotonic() if backoff else 0.0
         # The minimum delay keeps rounding errors from causing a busy loop.
         return max(remaining_s, 0.001) if remaining_s > 0 else None
 
     def omit_refused_keys(self, proxy: Pod, patch: Json | None) -> Json | None:
-        """Return a status patch without the keys in back-off, or None if no change remains."""
+        """Return a proxy's status patch without recently refused labels and annotations.
+
+        The result is None if the patch changes nothing else.
+        """
         uid = proxy.metadata.uid
         if patch is None or self.get_remaining_s(uid) is None:
             return patch
@@ -58,5 +70,5 @@ class RefusedMetadataTracker:
         return None if rest == {"metadata": {"uid": uid}} else rest
 
     def forget(self, uid: str) -> None:
-        """Forget the refusals of a proxy that is gone."""
+        """Delete the back-off state for the proxy with this uid, after that pod was deleted."""
         self._backoffs.pop(uid, None)

@@ -49,7 +49,7 @@ class ProxyReporter:
     Attributes:
         defaults: Returns the cluster preferences of a pod's namespace.
         is_awaiting_node: Returns whether an autoscaler is adding a node for the pod with a uid.
-        is_target: Whether the source is a target too.
+        is_target: Whether this cluster also has the target role.
     """
 
     def __init__(

@@ -145,9 +145,11 @@ class AliasWriter:
             )
 
     async def _apply(self, source: str, service: OpenService, ports: dict[int, int]) -> None:
-        """Write an alias, with a distinct selector if admission refuses the shared selector.
+        """Create or update the alias Service for an open Service.
 
-        The shared selector is preferred, because it also selects the relays of earlier versions.
+        All aliases normally select the relay's pods with the same selector, which also matches
+        relays of earlier mcs versions. If an admission policy refuses that selector, for example as
+        a duplicate, this alias gets a unique selector.
         """
         alias = self.get(source, service)
         if alias is not None and ports == alias.relay_ports:

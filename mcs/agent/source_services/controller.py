@@ -374,7 +374,11 @@ class SourceServiceController:
     async def _write_names(
         self, source: str, namespaces: Collection[str]
     ) -> dict[ServiceName, str]:
-        """Write the name Services that the quotas allow, and return why any name is missing."""
+        """Create or update the name Services that let delegates resolve a source's Services.
+
+        Some name Services are skipped if they would use too much of a ResourceQuota. Return the
+        reason for each Service that got no name Service.
+        """
         state, records = self._sources[source], self._plan_names(source, namespaces)
         excess = await self._quota.list_excess(
             source,

@@ -1,7 +1,8 @@
 """The share of a target's ResourceQuota that name Services may use.
 
-Most open Services are never looked up through DNS. A Service that no delegate mentions therefore
-gets a name Service only while at least half of the namespace's quota for Services stays free.
+Most open Services are never looked up through DNS. A Service whose name is in no delegate's spec
+therefore gets a name Service only while at least half of the namespace's quota for Services stays
+free.
 """
 
 from __future__ import annotations
@@ -30,7 +31,11 @@ QUOTA_SHARE: Final = (
 
 
 class NameQuota(Informer[QuotaOrLimitRange, int]):
-    """A cache of the quotas for Services. `services` is a live view of all Services."""
+    """A cache of the ResourceQuotas that limit the number of Services in a target's namespaces.
+
+    It determines how many name Services mcs may create. `services` must always hold the target's
+    current Services, by namespace and name.
+    """
 
     def __init__(
         self, context: AgentContext, services: Mapping[str, Mapping[str, Service]]
@@ -54,11 +59,14 @@ class NameQuota(Informer[QuotaOrLimitRange, int]):
         waiting: Collection[ServiceClient],
         source_counts: Mapping[str, int],
     ) -> list[ServiceName]:
-        """Return the Services in `names` for which the quotas allow no name Service.
+        """Return the source's Services that get no name Service, to save ResourceQuota.
+
+        mcs tries to leave half of each namespace's quota for Services free. A Service whose name
+        appears in a delegate's spec is never in the result.
 
         Args:
             source: The cluster that has the Services.
-            names: The Services that would have a name Service without a quota.
+            names: The Services that would get a name Service if there were no quota.
             running: The delegates of the source.
             waiting: The delegates that are about to be created.
             source_counts: The number of sources that share the quota of each namespace.
@@ -88,7 +96,10 @@ class NameQuota(Informer[QuotaOrLimitRange, int]):
         return min(self.objects[namespace].values()) // 2 - others
 
     def _rank(self, source: str, names: list[ServiceName], pods: list[Pod]) -> list[ServiceName]:
-        """Sort Services so that a Service comes first if any pod lacks a host alias for it."""
+        """Sort Services so that the Services that most need a name Service come first.
+
+        A Service comes last if all `pods` can already resolve it through their `hostAliases`.
+        """
         annotation = self._context.keys.service_aliases_annotation
         aliases = {(pod.metadata.annotations or {}).get(annotation, "") for pod in pods}
         return sorted(

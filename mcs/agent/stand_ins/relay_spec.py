@@ -22,7 +22,7 @@ _RELAY_PODS: Final = Kind(_RelayPod, PODS.name, PODS.plural)
 
 
 class RelaySpecInformer(Informer[_RelayPod, _RelayPod]):
-    """A cache of the relay's pods. It ignores pods with the same label in other namespaces."""
+    """A cache of the relay's pods in the namespace of mcs."""
 
     def __init__(self, context: AgentContext) -> None:
         self._namespace = context.settings.lease.namespace

@@ -39,7 +39,7 @@ class NodeCertificateApprover:
     Args:
         cluster: The API server.
         clock: The clock for retries.
-        parse_address: Returns the IP address in a PEM request, or "" if it has other content.
+        parse_address: Returns the IP address in a PEM request, or "" for an unexpected request.
         namespace: The namespace of the agents.
         account: The name of the agents' ServiceAccount.
     """
@@ -109,7 +109,7 @@ class NodeCertificateApprover:
 
 
 def _find_reason_to_abstain(request: SigningRequest, pod: RequestingPod | None) -> str:
-    """Return why only an administrator can decide about a CSR, or "" if mcs can decide."""
+    """Return why mcs leaves a CSR for an administrator to approve, or "" if mcs reviews it."""
     if request.spec.signer_name not in APPROVED_SIGNERS:
         return f"mcs may not approve requests for the signer {request.spec.signer_name}"
     if not request.pod_name:

@@ -1,7 +1,7 @@
 """Requests and renews the serving certificate of an agent's virtual nodes.
 
-Standby agents run this loop too, so that `kubectl logs` works as soon as one of them leads. A
-failure never stops the agent, because pods run without this certificate.
+Standby agents run this loop too, so that `kubectl logs` works as soon as a standby becomes the
+leader. A failure never stops the agent, because pods run without this certificate.
 """
 
 from __future__ import annotations
@@ -40,14 +40,21 @@ class RenewableCertificate(Protocol):
     """A serving certificate that can be replaced while its servers run."""
 
     def create_request(self) -> bytes:
-        """Generate a private key, and return the PEM request for its certificate."""
+        """Generate a private key, and return a certificate signing request for it, as PEM."""
 
     def install(self, chain: bytes) -> float:
-        """Serve the certificate for the last request, and return the Unix time to renew it."""
+        """Start to serve a newly issued certificate, and return the Unix time to renew it.
+
+        `chain` must have been issued for the latest result of `create_request`.
+        """
 
 
 class NodeCertificateRenewer:
-    """The loop that keeps `certificate` valid. An empty `signer` selects the platform's signer."""
+    """A loop that requests and renews the serving certificate of virtual nodes.
+
+    `signer` is the `signerName` of the requests. If it is empty, mcs chooses a signer that suits
+    the Kubernetes distribution.
+    """
 
     def __init__(
         self, cluster: Cluster, clock: Clock, certificate: RenewableCertificate, signer: str = ""

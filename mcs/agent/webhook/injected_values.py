@@ -1,4 +1,7 @@
-"""The lookups that distinguish this cluster's defaults from the other values of a new pod."""
+"""Finds the pull secrets, requests and limits that other mutating webhooks gave a new pod.
+
+The delegate keeps these values, but not the defaults from a ServiceAccount or a LimitRange.
+"""
 
 from __future__ import annotations
 
@@ -30,16 +33,20 @@ _logger = logging.getLogger(__name__)
 
 
 class InjectedValueFetcher:
-    """A client that compares a new pod with its ServiceAccount and its namespace's LimitRanges."""
+    """A client that finds the pull secrets, requests and limits that webhooks gave a new pod.
+
+    It reads the pod's ServiceAccount and the namespace's LimitRanges to rule out their defaults.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._platform: Platform | None = None
 
     async def fetch_annotation(self, body: bytes) -> str:
-        """Return the encoded `InjectedValues` of the pod in an AdmissionReview, if it has any.
+        """Return the annotation value that lists what other webhooks added to a new pod.
 
-        The result describes objects of the pod's namespace, so only the API server may receive it.
+        `body` is the pod's AdmissionReview. The result is `InjectedValues` as JSON, or "" if there
+        is nothing to list. It reveals data of the namespace, so send it only to the API server.
         """
         try:
             request = decode_review_request(body)

@@ -42,7 +42,13 @@ _logger: Final = logging.getLogger(__name__)
 
 
 class _PathTokens(NamedTuple):
-    """The tokens that end the URL paths of the optional, mandatory and query webhooks."""
+    """The random tokens at the end of the webhooks' URL paths.
+
+    Attributes:
+        secret: The token of the admission webhooks with `failurePolicy: Ignore`.
+        exposed: The token of the webhooks with `failurePolicy: Fail`. Users can see it in errors.
+        query: The token of the webhook that answers `kubectl mcs`.
+    """
 
     secret: str
     exposed: str
@@ -122,7 +128,10 @@ class WebhookRegistration:
         return self._is_known_path(path)
 
     def is_exposed(self, path: str) -> bool:
-        """Return whether a request for a registered path may come from a user."""
+        """Return whether users can learn a webhook's URL path from the API server's errors.
+
+        A request for such a path may come from a user instead of the API server.
+        """
         return any(path in paths for paths in self._exposed)
 
     def _is_known_path(self, path: str) -> bool:

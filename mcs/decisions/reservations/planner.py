@@ -91,9 +91,9 @@ class ReservationPlanner:
     def select_paused(self, classes: Iterable[EquivalenceClass]) -> list[EquivalenceClass]:
         """Return the equivalence classes whose first pod has a paused reservation.
 
-        Such a pod keeps other pods from reserving the nodes that it had reserved. If a cycle
-        omitted its class, another pod would reserve those nodes and lose them in the next cycle,
-        over and over.
+        Every cycle must evaluate these classes. During the pause, the pod keeps other pods from
+        reserving the nodes that it had reserved. If a cycle omitted its class, another pod would
+        reserve those nodes and lose them in the next cycle, over and over.
         """
         if self._state.schema < SCHEMA_WITH_STABLE_PAUSES:
             return []

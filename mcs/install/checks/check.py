@@ -99,7 +99,7 @@ def run_checks(
 
 
 def format_short_list(names: Sequence[str]) -> str:
-    """Join the first few names with commas, and count the remaining names."""
+    """Join the first few names with commas, and summarize the rest, as in "and 4 more"."""
     more = len(names) - _MAX_LISTED
     return ", ".join(names[:_MAX_LISTED]) + (f" and {more} more" if more > 0 else "")
 

@@ -55,7 +55,8 @@ class WebhookFacts(msgspec.Struct, frozen=True, kw_only=True):
         service: The Service through which the API server calls the webhooks, if any.
         endpoints: The number of ready endpoints of that Service.
         lacks_query_secret: Whether the webhook for queries is registered without a valid secret.
-        exposes_secret: Whether the secret path is also used by a webhook whose errors show it.
+        exposes_secret: Whether a webhook with `failurePolicy: Fail` has the secret token in its
+            URL. The API server shows that URL to users when a call fails.
     """
 
     differs: bool = False
@@ -107,7 +108,7 @@ class RefusedObject(NamedTuple):
 
 
 class UnissuedRequest(NamedTuple):
-    """An agent's latest CertificateSigningRequest, which has no certificate."""
+    """An agent's latest CertificateSigningRequest, for which no certificate was issued yet."""
 
     request: SigningRequest
     is_overdue: bool

@@ -57,7 +57,10 @@ class PlatformFacts(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def network_plugin(self) -> str:
-        """The network plugin that an annotation on the namespace of mcs names, or ""."""
+        """The network plugin that an administrator has declared, such as `cilium`, or "".
+
+        The value comes from an annotation on the namespace of mcs.
+        """
         annotations = self.namespaces.get(self.namespace, Metadata()).annotations or {}
         return annotations.get(NETWORK_PLUGIN_ANNOTATION, "").lower()
 

@@ -30,14 +30,18 @@ def find_autopilot_nodes(facts: PlatformFacts) -> Iterator[str]:
 
 
 def find_node_edit_constraints(facts: PlatformFacts) -> Iterator[str]:
-    """Yield the constraints with which AKS forbids changes to nodes."""
+    """Yield the Gatekeeper constraints with which AKS forbids changes to nodes."""
     for constraint in facts.node_edit_constraints:
         if constraint.spec.get("enforcementAction", "deny") == "deny":
             yield _format_name(constraint)
 
 
 def find_metrics_servers_without_host_names(facts: PlatformFacts) -> Iterator[str]:
-    """Yield the metrics-servers that ignore the address type of virtual nodes on k3s and RKE2."""
+    """Yield the metrics-server Deployments that cannot scrape virtual nodes on k3s or RKE2.
+
+    On these platforms, a virtual node's address has the type `Hostname`. metrics-server ignores
+    that address if `--kubelet-preferred-address-types` omits `Hostname`.
+    """
     if facts.platform in {Platform.K3S, Platform.RKE2}:
         for name, command in _list_metrics_servers(facts):
             types = ",".join(re.findall(r"--kubelet-preferred-address-types[= ](\S+)", command))
@@ -46,7 +50,10 @@ def find_metrics_servers_without_host_names(facts: PlatformFacts) -> Iterator[st
 
 
 def find_metrics_servers_with_fixed_port(facts: PlatformFacts) -> Iterator[str]:
-    """Yield the metrics-servers that scrape all nodes on a port that the agent does not serve."""
+    """Yield the metrics-server Deployments that scrape virtual nodes on the wrong port.
+
+    For example, `--kubelet-port=10255` applies to all nodes, but the agent serves port 10250.
+    """
     for name, command in _list_metrics_servers(facts):
         is_fixed = not re.search(r"--kubelet-use-node-status-port(?!=false)", command)
         port = re.search(r"--kubelet-port[= ](\d+)", command)
@@ -55,7 +62,10 @@ def find_metrics_servers_with_fixed_port(facts: PlatformFacts) -> Iterator[str]:
 
 
 def find_services_without_topology_hints(facts: PlatformFacts) -> Iterator[str]:
-    """Yield the Services whose topology hints stop working on OpenShift with virtual nodes."""
+    """Yield the Services that enable topology-aware routing by annotation, on OpenShift only.
+
+    On OpenShift, virtual nodes keep Kubernetes from setting topology hints for these Services.
+    """
     for service in facts.services if facts.platform is Platform.OPENSHIFT else ():
         annotations = service.metadata.annotations or {}
         if any(annotations.get(key, "").lower() == "auto" for key in _TOPOLOGY_ANNOTATIONS):
@@ -108,10 +118,10 @@ def find_workload_identity_accounts(facts: PlatformFacts) -> Iterator[str]:
 
 
 def find_namespaces_that_lend_gke_principals(facts: PlatformFacts) -> Iterator[str]:
-    """Yield the namespaces that lend their ServiceAccounts, if GKE's metadata server runs.
+    """Yield the namespaces that lend their ServiceAccounts, if GKE Workload Identity is enabled.
 
-    IAM can grant roles directly to a ServiceAccount, and such a grant is not visible in the
-    cluster.
+    Any of these accounts may have Google Cloud roles that remote pods cannot use. mcs cannot check
+    this, because a role that IAM grants directly to an account is not visible in the cluster.
     """
     label = "iam.gke.io/gke-metadata-server-enabled"
     if any((node.metadata.labels or {}).get(label) == "true" for node in facts.nodes):
@@ -121,7 +131,11 @@ def find_namespaces_that_lend_gke_principals(facts: PlatformFacts) -> Iterator[s
 
 
 def find_cilium_identity_labels(facts: PlatformFacts) -> Iterator[str]:
-    """Yield the labels of mcs that give each pod its own Cilium identity."""
+    """Yield the label keys of mcs that make Cilium allocate a security identity for every pod.
+
+    These labels have a unique value on each delegate or stand-in. Keys that Cilium's setting
+    `labels` excludes are skipped.
+    """
     unique = [facts.keys.proxy_uid_label] if TARGET in facts.roles else []
     unique += [facts.keys.stand_in_label] if {SOURCE, RELAY} <= {*facts.roles} else []
     for settings in facts.cilium_settings:
@@ -134,7 +148,10 @@ def find_cilium_identity_labels(facts: PlatformFacts) -> Iterator[str]:
 
 
 def find_cilium_policies(facts: PlatformFacts) -> Iterator[str]:
-    """Yield Cilium's policies for enabled namespaces that have no default-deny NetworkPolicy."""
+    """Yield Cilium's policies for enabled namespaces that have no default-deny NetworkPolicy.
+
+    Cilium's policies alone do not isolate the remote pods of such a namespace.
+    """
     exposed = {*facts.list_enabled_namespaces()} - {
         each.metadata.namespace
         for each in facts.network_policies
@@ -147,7 +164,10 @@ def find_cilium_policies(facts: PlatformFacts) -> Iterator[str]:
 
 
 def find_unknown_network_plugin(facts: PlatformFacts) -> Iterator[str]:
-    """Yield the value of the annotation that overrides the detection of Cilium, if invalid."""
+    """Yield the value of the `network-plugin` annotation, unless it is `cilium` or `other`.
+
+    Administrators set this annotation on the namespace of mcs to override the detection of Cilium.
+    """
     if facts.network_plugin not in {"", "cilium", "other"}:
         yield facts.network_plugin
 

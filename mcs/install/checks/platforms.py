@@ -1,6 +1,7 @@
 """The table of platforms and add-ons that need a setting, or that limit remote pods.
 
-The dry runs in `mcs.install.checks.collectors.dry_runs` find the policies that this table lacks.
+The dry runs in `mcs.install.checks.collectors.dry_runs` find conflicts with admission policies that
+this table does not list.
 """
 
 from __future__ import annotations
@@ -166,7 +167,10 @@ PLATFORM_RULES: Final = (
 
 
 def find_platform_problems(facts: PlatformFacts) -> Iterator[HealthProblem]:
-    """Yield a warning for each rule that applies to a cluster, and for data that is missing."""
+    """Yield a warning for each known conflict between mcs and a cluster's platform or add-ons.
+
+    A further warning appears if some of the cluster's objects could not be read.
+    """
     for rule in PLATFORM_RULES:
         if {*rule.roles} <= {*facts.roles} and (found := sorted(rule.find(facts))):
             effect = rule.effect.format(found=format_short_list(found))

@@ -1,4 +1,4 @@
-"""Checks that NetworkPolicies allow the relay's connections with backends and delegates."""
+"""Checks that NetworkPolicies allow the relay's traffic with open Services and with delegates."""
 
 from __future__ import annotations
 
@@ -72,9 +72,10 @@ def _check_delegate_access(facts: ClusterFacts) -> Iterator[HealthProblem]:
 
 
 def _find_missing_rules(facts: PlatformFacts, namespace: str) -> Iterator[tuple[str, Json]]:
-    """Yield each direction in which delegates are cut off from the relay, and the missing rule.
+    """Yield the NetworkPolicy rules that a namespace lacks for traffic with the relay.
 
-    The labels of future workloads are unknown, so policies that select such labels are ignored.
+    Each item is `Ingress` or `Egress`, and the rule that delegates need. Policies that select pods
+    by workload labels are ignored, because the labels of future delegates are unknown.
     """
     specs = [each.spec for each in facts.network_policies if each.metadata.namespace == namespace]
     labels = facts.get_namespace_labels(facts.namespace)

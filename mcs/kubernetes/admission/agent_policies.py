@@ -138,10 +138,11 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
 
 
 def _build_certificate_policies(namespace: str, user: str) -> list[Json]:
-    """Build the policies that limit the agent to serving certificates for its real address.
+    """Build two admission policies that limit which certificates the agent can get.
 
-    The first policy holds even if another approver accepts every request. The second policy
-    protects the `podIP` with which the cert-controller compares each request.
+    The first policy lets the agent request only serving certificates, even if the cluster approves
+    every request. The second policy keeps the agent from forging the `podIP` of its own pods, which
+    is the only address that the cert-controller approves.
     """
     requests = build_resource_rule(
         ["CREATE"], [SIGNING_REQUESTS.plural], group=SIGNING_REQUESTS.group, scope="Cluster"

@@ -207,7 +207,10 @@ def _list_template_checks() -> dict[str, str]:
 
 
 def _cel_namespace_matches() -> str:
-    """Return CEL that is true if the agent sent exactly the namespace metadata of the template."""
+    """Return CEL that is true if a new namespace matches the template in the TenancyPolicy.
+
+    The agent must send exactly the expected labels and annotations. Mutating webhooks may add more.
+    """
     level = f"{_TEMPLATE}.?podSecurity.orValue({quote_cel(NamespaceTemplate().pod_security)})"
     enabled = quote_cel(NAMESPACE_ENABLED)
     required = {

@@ -40,7 +40,8 @@ def explain_personal_scc(annotations: Mapping[str, str], *, has_owner: bool) -> 
     """Return why OpenShift would not let the agent remove a pod's gate, or "" if it would.
 
     OpenShift validates each update of a pod against the security context constraints (SCCs) of the
-    updating user and of the pod's ServiceAccount. An administrator's own pod gets `anyuid`.
+    updating user and of the pod's ServiceAccount. A pod that an administrator creates directly gets
+    the SCC `anyuid`, which the agent may not use.
     """
     scc = annotations.get("openshift.io/scc", "")
     # Older versions of OpenShift do not record whether the SCC was granted to the user or to the

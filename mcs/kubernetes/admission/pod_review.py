@@ -136,7 +136,11 @@ def _decide(
 def _annotate_origins(
     decision: PodAdmission, pod: Json, keys: Keys, origins: Mapping[str, str]
 ) -> PodAdmission:
-    """Return the decision with a patch that sets the annotations `origins` on an elected pod."""
+    """Extend the admission patch of an elected pod with the annotations in `origins`.
+
+    These annotations record which of the pod's values came from a RuntimeClass or from other
+    webhooks. Empty annotations are skipped, and a pod that is not elected gets none.
+    """
     annotations = cast(dict[str, str], get_dict(get_dict(pod, "metadata"), "annotations"))
     if not has_elect_annotation(annotations, keys):
         return decision

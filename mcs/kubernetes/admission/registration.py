@@ -15,7 +15,8 @@ API servers send no credentials to webhooks. Each registered path therefore ends
 (`/evict/3f9c…`) that only API servers and readers of the configuration know. Agents respond on no
 other path. The webhook for queries has its own secret.
 
-When the call of a mandatory webhook fails, the API server shows its URL to the user. The paths of
+A *mandatory* webhook has `failurePolicy: Fail`, and an *optional* webhook has `Ignore`. When a call
+to a mandatory webhook fails, the API server shows the webhook's URL to the user. The paths of
 mandatory webhooks are therefore *exposed*: they end in a separate token, and their handlers must
 neither change any state nor reveal more than a dry run does.
 
@@ -149,8 +150,8 @@ def build_webhook_configuration(
         target: Whether the cluster is a target.
         home: The name of the cluster, if elected pods may run locally while the agent is
             unavailable.
-        word: The secret that ends the paths of optional webhooks, except for the path for queries.
-        exposed_token: The token that ends the paths of mandatory webhooks.
+        word: The secret that ends the URL paths of admission webhooks with `failurePolicy: Ignore`.
+        exposed_token: The token that ends the URL paths of webhooks with `failurePolicy: Fail`.
         query_secret: The secret that ends the path for queries.
     """
     suffix = f"/{word}" if word else ""
@@ -206,10 +207,10 @@ def _build_election_webhooks(
 ) -> list[Json]:
     """Build the two webhooks for elected pods.
 
-    The optional webhook comes first. It turns every new pod into a proxy, and charges the pod to
-    the log budget of its namespace. The mandatory webhook repeats the review without a charge, so
-    that the request fails while no agent responds. With `home`, that webhook skips new pods that
-    may run locally.
+    The first webhook has `failurePolicy: Ignore`. It turns each new pod into a proxy, and counts
+    the pod against its namespace's budget for the event log. The second webhook repeats the review
+    without counting the pod. It has `failurePolicy: Fail`, so the API server refuses the pod while
+    no agent responds. If `home` is set, the second webhook skips new pods that may run locally.
     """
     conditions = {"elected": _cel_needs_election(keys)}
     shared = {"objectSelector": build_non_delegate_selector(keys), "reinvocationPolicy": "IfNeeded"}
@@ -369,7 +370,10 @@ def list_registered_webhook_paths(configuration: Mapping[str, object]) -> frozen
 
 
 def list_exposed_webhook_paths(configuration: Mapping[str, object]) -> frozenset[str]:
-    """Return the URL paths that only mandatory webhooks use, and that users may therefore know."""
+    """Return the URL paths that only webhooks with `failurePolicy: Fail` use.
+
+    Users may know these paths, because the API server shows the URL when such a webhook fails.
+    """
     mandatory = frozenset(_list_paths(configuration, _is_mandatory))
     return mandatory.difference(_list_paths(configuration, _is_optional))
 
@@ -391,7 +395,7 @@ def _is_optional(hook: Json) -> bool:
 
 
 def _list_paths(configuration: Mapping[str, object], selects: Callable[[Json], bool]) -> list[str]:
-    """Return the URL paths of the selected webhooks."""
+    """Return the URL paths of the webhooks for which `selects` returns True."""
     clients = [
         cast(Json, hook.get("clientConfig") or {})
         for hook in cast(list[Json], configuration.get("webhooks") or [])
@@ -406,12 +410,20 @@ def _list_paths(configuration: Mapping[str, object], selects: Callable[[Json], b
 
 
 def find_webhook_path_secret(configuration: Mapping[str, object]) -> str:
-    """Return the secret that ends the paths of optional webhooks, or "" if they differ."""
+    """Return the secret token in the URLs of admission webhooks with `failurePolicy: Ignore`.
+
+    For the path `/evict/3f9c`, the token is `3f9c`. The result is "" unless all of these webhooks
+    have the same token.
+    """
     return _find_common_token(_list_paths(configuration, _is_optional))
 
 
 def find_exposed_path_token(configuration: Mapping[str, object]) -> str:
-    """Return the token that ends the paths of mandatory webhooks, or "" if they differ."""
+    """Return the random token at the end of the URLs of webhooks with `failurePolicy: Fail`.
+
+    The token is called exposed because users see it in the error when such a webhook fails. The
+    result is "" unless all of these webhooks have the same token.
+    """
     return _find_common_token(_list_paths(configuration, _is_mandatory))
 
 
@@ -421,10 +433,10 @@ def _find_common_token(paths: Iterable[str]) -> str:
 
 
 def find_query_path_secret(configuration: Mapping[str, object]) -> str:
-    """Return the secret that ends the path for queries, or "" if that path has no valid secret.
+    """Return the secret token in the URL of the webhook that answers `kubectl mcs`.
 
-    A valid secret is long enough that it cannot be guessed, no other webhook uses it, and it is not
-    exposed.
+    The result is "" if the token is short enough to guess, if another webhook uses it too, or if
+    the webhook has `failurePolicy: Fail`, which reveals the URL in errors.
     """
     path = next(iter(_list_paths(configuration, _is_for_queries)), "")
     prefix, _, secret = path.rpartition("/")

@@ -19,6 +19,8 @@ _ENTRIES: Final = "dyn(object.metadata).?managedFields.orValue([])"
 def build_cel_was_added(path: str, *, key: str = "", name: str = "") -> str:
     """Return CEL that is true if the request to create an object did not contain a field.
 
+    If the object has that field anyway, the API server or a mutating webhook added it.
+
     Args:
         path: The path of the field, such as `spec.containers.[main].env`. Brackets select the item
             of a list by its name. The path must not lead into an atomic list or map.
@@ -42,6 +44,9 @@ def build_cel_was_added(path: str, *, key: str = "", name: str = "") -> str:
 
 
 def build_cel_sent_only_keys(path: str, allowed: str) -> str:
-    """Return CEL that is true if each key `k` that a client sent in a map satisfies `allowed`."""
+    """Return CEL that restricts the keys that a request may set in a map, such as the labels.
+
+    `allowed` is a CEL condition on the key `k`. Keys that mutating webhooks added are exempt.
+    """
     entries = "dyn(object)" + "".join(f".?{step}" for step in path.split("."))
     return f"{entries}.orValue({{}}).all(k, {allowed} || {build_cel_was_added(path, key='k')})"

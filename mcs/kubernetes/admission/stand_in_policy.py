@@ -95,7 +95,10 @@ def _cel_was_not_sent(variable: str, path: str, field: str) -> str:
 
 
 def _cel_sent_only(field: str, fixed: Mapping[str, str], free_key: str) -> str:
-    """Return CEL that limits the sent labels or annotations to `fixed` and one further key."""
+    """Return CEL that restricts the labels or annotations that the agent sets on a stand-in.
+
+    The agent may set the key-value pairs in `fixed`, and `free_key` with any value.
+    """
     entries = ", ".join(quote_cel(f"{key}={value}") for key, value in fixed.items())
     allowed = f"k == {quote_cel(free_key)} || k + '=' + object.metadata.{field}[k] in [{entries}]"
     return build_cel_sent_only_keys(f"metadata.{field}", allowed)

@@ -109,7 +109,7 @@ def parse_kubelet_request(
 
 
 def format_node_metrics_path(node: str) -> str:
-    """Return the path at which the port of any virtual node serves the metrics of `node`.
+    """Return the URL path at which the agent serves the resource metrics of a virtual node.
 
     All virtual nodes have the same address. By default, metrics-server also uses the same port for
     all nodes, so only the path can identify the node.

@@ -5,8 +5,9 @@ then closes the connection. Clients treat a connection that ends without a statu
 (client-go, tools/remotecommand/errorstream.go). A relay whose upstream connection breaks must
 therefore send a failure status itself.
 
-An agent that is killed cannot send that status. The relay therefore starts the error stream with a
-space. JSON allows a space before the status, whereas a space alone is a protocol error for clients.
+An agent that is killed cannot send that status. mcs therefore writes a space character to the error
+stream in advance. If the status follows, the stream is still valid JSON. Otherwise, the client
+cannot parse the stream, and reports an error.
 
 This module does not handle WebSockets, whose clients detect a broken connection.
 """

@@ -94,7 +94,7 @@ REQUESTING_PODS: Final = Kind(RequestingPod, PODS.name, PODS.plural)
 
 
 def choose_signer(platform: Platform) -> str:
-    """Return the signer whose certificates the API servers of a platform accept from a node."""
+    """Return the `signerName` with which to request a virtual node's certificate on a platform."""
     # EKS issues certificates of the standard signer only to the kubelets of its own instances.
     return EKS_SIGNER if platform is Platform.EKS else KUBELET_SIGNER
 

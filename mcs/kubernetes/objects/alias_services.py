@@ -49,7 +49,7 @@ class AliasService(NamedTuple):
         original: The name that the alias stands for.
         address: The cluster IP of the alias.
         relay_ports: The relay's port for each port of the original.
-        has_distinct_selector: Whether the selector uses `RELAY_SELECTOR_LABELS`.
+        has_distinct_selector: Whether the alias has a unique selector (`choose_selector_labels`).
         is_terminating: Whether the alias is deleted, and only a finalizer keeps it.
     """
 
@@ -89,7 +89,12 @@ def build_alias_manifest(
 
 
 def choose_selector_labels(relay_ports: Mapping[int, int]) -> dict[str, str]:
-    """Return a subset of `RELAY_SELECTOR_LABELS` that is unique to an alias's relay ports."""
+    """Return the labels that make the selector of an alias Service unique.
+
+    Some admission policies refuse Services with identical selectors. Every relay pod has all of the
+    labels `mcs/alias-0`, `mcs/alias-1` and so on, so any subset selects the same pods. The subset
+    is derived from the alias's lowest relay port, which no other alias uses.
+    """
     number = min(relay_ports.values()) - ALIAS_PORTS.start + 1
     return dict(
         label for bit, label in enumerate(RELAY_SELECTOR_LABELS.items()) if number >> bit & 1

@@ -1,4 +1,4 @@
-"""The connections between pods that Cilium's own policies allow in addition to NetworkPolicies.
+"""Evaluates whether Cilium's policies allow a connection between two pods.
 
 Only selectors of endpoints, entities and ports are evaluated. A rule with anything else, such as
 HTTP rules or authentication, allows nothing here, and a deny rule that might apply always wins. See
@@ -79,7 +79,10 @@ def is_allowed_by_cilium(
 def _covers(
     rule: Spec, side: str, peer: IngressClient, scope: str, port: Collection[int | str]
 ) -> bool | None:
-    """Return whether a rule covers a connection with a pod, or None if that is unknown."""
+    """Return whether a Cilium ingress or egress rule matches a peer pod and a port.
+
+    The result is None if the rule uses something that mcs cannot evaluate, such as HTTP rules.
+    """
     peer_fields = {side + name for name in ("Endpoints", "Entities", "CIDR", "CIDRSet", "FQDNs")}
     if rule.keys() - {*peer_fields, "toPorts"}:
         return None
@@ -115,7 +118,9 @@ def _covers_port(entries: Iterable[Spec] | None, port: Collection[int | str]) ->
 
 
 def _selects(selector: Spec, pod: IngressClient, scope: str) -> bool | None:
-    """Return whether an endpoint selector matches a pod, or None if it needs an unknown label.
+    """Return whether a Cilium endpoint selector matches a pod.
+
+    The result is None if the selector uses a label that only Cilium knows, such as `reserved:host`.
 
     A selector that says nothing about namespaces is limited to the policy's namespace `scope`.
     """

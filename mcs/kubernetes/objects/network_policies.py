@@ -21,7 +21,7 @@ Spec = Mapping[str, Any]
 
 
 class IngressClient(NamedTuple):
-    """The other end of a connection, as the NetworkPolicies of a pod see it.
+    """One end of a connection, with the attributes by which a NetworkPolicy can select it.
 
     This is the client for an ingress rule, and the server for an egress rule.
 

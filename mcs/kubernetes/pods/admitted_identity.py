@@ -105,7 +105,11 @@ def find_admitted_identity(spec: Json, written: Json) -> AdmittedIdentity | None
 
 
 def list_admitted_pull_secrets(spec: Json, written: Json) -> tuple[str, ...]:
-    """Return the pull secrets that admission gave a pod, and that may leave its cluster."""
+    """Return the names of the image pull secrets that admission added to a pod.
+
+    OpenShift's secret for its internal registry is omitted, because it contains a ServiceAccount
+    token that must not leave the cluster.
+    """
     secrets = () if "f:imagePullSecrets" in written else get_list(spec, "imagePullSecrets")
     names = (str(item["name"]) for item in secrets if item.get("name"))
     return tuple(name for name in names if not _OPENSHIFT_PULL_SECRET.search(name))

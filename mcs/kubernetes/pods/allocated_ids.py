@@ -1,9 +1,9 @@
 """The SELinux level and the user and group IDs that admission in the source gave a pod.
 
-OpenShift allocates these values to each namespace, and refuses a pod that has other values. The
-level never leaves the source. The IDs are removed only if the target allocates its own, because
-elsewhere the image would run as its default user, which may be root. The source therefore lists the
-IDs next to the pod's spec.
+OpenShift allocates these values to each namespace, and refuses a pod that has other values. A
+delegate never gets the source's SELinux level. The source's IDs are removed from a delegate only if
+the target allocates its own, because elsewhere the image would run as its default user, which may
+be root. The source therefore sends the target a list of the ID fields that admission set.
 
 Source: pkg/securitycontextconstraints in github.com/openshift/apiserver-library-go.
 """
@@ -26,7 +26,10 @@ _FIRST_OPENSHIFT_ID: Final = 1_000_000_000
 
 
 def remove_admitted_selinux_level(spec: Json, written: Json) -> None:
-    """Remove each SELinux level that no client wrote from a pod spec, in place."""
+    """Remove the SELinux levels that admission added to a pod spec, in place.
+
+    A level stays if a user or controller set it, according to the `managedFields` tree `written`.
+    """
     for _, context, fields in _list_contexts(spec, written):
         options = get_dict(context, "seLinuxOptions")
         declared = get_dict(get_dict(fields, "f:securityContext"), "f:seLinuxOptions")
@@ -38,7 +41,10 @@ def remove_admitted_selinux_level(spec: Json, written: Json) -> None:
 
 
 def find_admitted_ids(spec: Json, written: Json) -> dict[str, list[str]]:
-    """Return the ID fields that admission set, by container name. The key "" is the pod itself."""
+    """Return the user and group ID fields, such as `runAsUser`, that admission added to a pod.
+
+    The result is keyed by container name. The key "" stands for the pod's own security context.
+    """
     admitted: dict[str, list[str]] = {}
     for name, context, fields in _list_contexts(spec, written):
         user = context.get("runAsUser")
@@ -58,7 +64,10 @@ def find_admitted_ids(spec: Json, written: Json) -> dict[str, list[str]]:
 def remove_admitted_ids(
     spec: Json, admitted: Mapping[str, Sequence[str]], namespace: Namespace | None
 ) -> None:
-    """Remove the source's IDs from a delegate's spec in place, if `namespace` has its own IDs."""
+    """Remove the user and group IDs that admission in the source added from a delegate's spec.
+
+    `spec` is changed in place, and only if OpenShift assigns IDs in the target's `namespace`.
+    """
     if namespace is None or OPENSHIFT_UID_RANGE not in (namespace.metadata.annotations or {}):
         return
     for name, context, _ in _list_contexts(spec, {}):
@@ -70,7 +79,11 @@ def remove_admitted_ids(
 
 
 def _list_contexts(spec: Json, written: Json) -> Iterator[tuple[str, Json, Json]]:
-    """Yield the name, the security context and the written fields of a pod and its containers."""
+    """Yield the security contexts of a pod and of its containers.
+
+    Each item has the container's name ("" for the pod), the security context, and the part of the
+    `managedFields` tree `written` that describes the container or pod.
+    """
     yield "", get_dict(spec, "securityContext"), written
     for kind in ("containers", "initContainers", "ephemeralContainers"):
         for container in get_list(spec, kind):

@@ -24,11 +24,11 @@ _LIMIT_RANGE_FIELDS: Final = {"requests": "defaultRequest", "limits": "default"}
 
 
 class InjectedValues(CamelCaseStruct, frozen=True, kw_only=True):
-    """The content of the annotation.
+    """The values that other webhooks added to a pod, as listed in its `injected` annotation.
 
     Attributes:
         pull_secrets: The names of image pull secrets.
-        resources: The amounts, each in the form `main.requests.memory`.
+        resources: The requests and limits, such as `main.requests.memory` for the container `main`.
         gke_account: Whether the pod's ServiceAccount names an IAM service account of Google Cloud.
             GKE provides that identity without changing the pod.
     """
@@ -39,7 +39,14 @@ class InjectedValues(CamelCaseStruct, frozen=True, kw_only=True):
 
 
 class _AdmittedAmount(NamedTuple):
-    """A request or limit that no client wrote, which is at `resources[field][name]`."""
+    """A container's resource request or limit that a LimitRange or a mutating webhook added.
+
+    Attributes:
+        path: An identifier, such as `main.requests.memory` for the container `main`.
+        resources: The container's `resources` object.
+        field: `requests` or `limits`.
+        name: The name of the resource, such as `memory`.
+    """
 
     path: str
     resources: Json
@@ -48,7 +55,7 @@ class _AdmittedAmount(NamedTuple):
 
 
 def decode_injected_values(annotation: str) -> InjectedValues:
-    """Decode the annotation. A missing or invalid annotation lists no values."""
+    """Decode a pod's `injected` annotation. The result is empty if the text is empty or invalid."""
     try:
         return msgspec.json.decode(annotation or "{}", type=InjectedValues)
     except (msgspec.DecodeError, UnicodeError, RecursionError):
@@ -58,7 +65,11 @@ def decode_injected_values(annotation: str) -> InjectedValues:
 def find_injected_resources(
     spec: Json, written: Json, limit_ranges: Iterable[Json]
 ) -> tuple[str, ...]:
-    """Return the requests and limits of a pod that neither a client nor a LimitRange set."""
+    """Return the requests and limits that mutating webhooks added, such as `main.requests.cpu`.
+
+    A value counts as added by a webhook if the `managedFields` tree `written` does not list it, and
+    it is not the default of a LimitRange.
+    """
     defaults = {
         (field, name, amount)
         for limit_range in limit_ranges

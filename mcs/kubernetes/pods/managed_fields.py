@@ -1,6 +1,7 @@
-"""Reads a pod's `managedFields` to determine whether a client or admission set a value.
+"""Reads `managedFields` to find which of a pod's values users or controllers set.
 
-The API server records the fields of a request before its admission plugins and webhooks run.
+The API server records the fields of a request before its admission plugins and webhooks run. Fields
+that admission added are therefore absent from `managedFields`.
 """
 
 from __future__ import annotations
@@ -34,12 +35,13 @@ _trees: Final = msgspec.json.Decoder(Json | None)
 
 
 class WrittenFields(NamedTuple):
-    """The fields of a pod that clients wrote, in the format of `managedFields`.
+    """The fields of a pod that users and controllers set, without those that admission added.
 
     Attributes:
-        spec: The fields of the spec that any client wrote. It is empty if they are unknown.
-        author_keys: The labels and annotations of the clients that wrote the containers, or None if
-            they are unknown.
+        spec: The `managedFields` trees of all field managers for the pod's spec, merged into one,
+            such as `{"f:containers": …}`. It is empty if the pod has no such trees.
+        author_keys: The label and annotation keys, such as `f:app`, that the pod's author set, or
+            None if `spec` is empty. Any field manager of `spec.containers` counts as an author.
     """
 
     spec: Json
@@ -47,7 +49,7 @@ class WrittenFields(NamedTuple):
 
 
 def decode_written_fields(managed_fields: bytes | Raw) -> WrittenFields:
-    """Return the fields of a pod that clients wrote.
+    """Decode a pod's `managedFields`, and return the fields that users and controllers set.
 
     Raises:
         msgspec.DecodeError: The JSON is not a valid list of `managedFields`.
@@ -81,12 +83,15 @@ def list_client_annotations(managed_fields: bytes | Raw) -> tuple[str, ...] | No
 
 
 def get_container_fields(written: Json, kind: str, container: Json) -> Json:
-    """Return the fields of a container that clients wrote. An injected container has none."""
+    """Return the part of the `managedFields` tree `written` that describes one container.
+
+    The result is empty for a container that a webhook injected.
+    """
     return get_dict(get_dict(written, f"f:{kind}"), format_item_key(container.get("name")))
 
 
 def format_item_key(name: object) -> str:
-    """Return the key under which `managedFields` lists the item of a list with this name."""
+    """Return the `managedFields` key of a named list item, such as `k:{"name":"main"}`."""
     return f"k:{msgspec.json.encode({'name': name}).decode()}"
 
 

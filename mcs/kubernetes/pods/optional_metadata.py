@@ -1,6 +1,7 @@
-"""Splitting of a pod patch, so that a refused label or annotation blocks nothing else.
+"""Splits a pod patch, so that the rest applies if admission refuses a label or annotation.
 
-Each resulting patch keeps the pod's record of copied values correct (see `mirror_record`).
+mcs keeps digests of the values that it has copied between a proxy and its delegate in an annotation
+(see `mirror_record`). Each partial patch updates only the digests of the values that it writes.
 """
 
 from __future__ import annotations
@@ -25,12 +26,16 @@ class MetadataKey(NamedTuple):
 
     @property
     def record_key(self) -> str:
-        """The key of this label or annotation in a `CopiedValueDigests`."""
+        """The key under which `CopiedValueDigests` tracks this label or annotation."""
         return self.name if self.field == ANNOTATIONS else LABEL_PREFIX + self.name
 
 
 def list_optional_keys(patch: Json, keys: Keys) -> list[MetadataKey]:
-    """Return the keys of the values that a patch copies between a proxy and its delegate."""
+    """Return the labels and annotations in a pod patch that mcs can skip if they are refused.
+
+    These are the keys that mcs only copies between a proxy and its delegate, such as a user's label
+    `app`. The keys of mcs itself are required, except for the annotation with the delegate's IPs.
+    """
     return [
         MetadataKey(field, name)
         for field in _FIELDS
@@ -50,7 +55,11 @@ def build_single_key_patch(pod: Pod, patch: Json, key: MetadataKey, keys: Keys) 
 
 
 def omit_keys(pod: Pod, patch: Json, omitted: Collection[MetadataKey], keys: Keys) -> Json:
-    """Return a patch for the current version of `pod` that leaves the `omitted` keys unchanged."""
+    """Return a copy of a pod patch without its changes to the `omitted` labels and annotations.
+
+    The new patch does not mark the omitted values as copied, so mcs can try them again later. Any
+    `uid` or `resourceVersion` precondition is updated to match `pod`.
+    """
     metadata = dict(get_dict(patch, "metadata"))
     stored = CopiedValueDigests(pod.metadata.annotations, keys)
     record = _read_patched_record(pod, patch, keys)
@@ -67,7 +76,10 @@ def omit_keys(pod: Pod, patch: Json, omitted: Collection[MetadataKey], keys: Key
 
 
 def _read_patched_record(pod: Pod, patch: Json, keys: Keys) -> CopiedValueDigests:
-    """Return the record that a pod would have after a patch."""
+    """Return the digests that the pod's `mirrored` annotation would contain after a patch.
+
+    mcs uses these digests to track which values it has copied between a proxy and its delegate.
+    """
     key = keys.mirrored_digests_annotation
     stored = (pod.metadata.annotations or {}).get(key)
     text = get_dict(get_dict(patch, "metadata"), ANNOTATIONS).get(key, stored)
@@ -80,6 +92,9 @@ def _build_record_change(pod: Pod, record: CopiedValueDigests, keys: Keys) -> Js
 
 
 def _build_preconditions(pod: Pod, metadata: Json) -> Json:
-    """Return the preconditions in a patch's metadata, with the current values of the pod."""
+    """Return the pod's current `uid` and `resourceVersion`, for use as patch preconditions.
+
+    Each field is included only if `metadata`, from the original patch, contains it.
+    """
     current = {"uid": pod.metadata.uid, "resourceVersion": pod.metadata.resource_version}
     return {name: value for name, value in current.items() if name in metadata}

@@ -1,7 +1,8 @@
-"""Labels, annotations and conditions with which a platform describes a pod in its own cluster.
+"""Pod labels, annotations and conditions that are valid only in the cluster that set them.
 
-In another cluster, such a value is wrong at best. OVN-Kubernetes refuses its annotation from other
-clients, and Calico would apply the proxy's NetworkPolicies to an unrelated address.
+Network plugins and cloud platforms set these values, and copying them can cause harm.
+OVN-Kubernetes refuses its annotation from other clients, and Calico would apply the proxy's
+NetworkPolicies to an unrelated address.
 
 In a target, `managedFields` identifies most of these values (see `pod_decoding`), but not the
 values of network plugins that patch pods like an ordinary controller. A source cannot simply drop
@@ -65,7 +66,7 @@ def is_platform_key(key: str) -> bool:
 def remove_platform_values(
     values: Mapping[str, str], written: Container[str] | None
 ) -> dict[str, str]:
-    """Return a proxy's labels or annotations without those that its platform wrote.
+    """Return a proxy's labels or annotations, except those from a network plugin or platform.
 
     Args:
         values: The labels or the annotations.
@@ -81,5 +82,5 @@ def remove_platform_values(
 
 
 def is_load_balancer_condition(type: str) -> bool:
-    """Return whether a condition says that the cluster's cloud load balancer reaches the pod."""
+    """Return whether a pod condition type is the readiness gate of a cloud load balancer."""
     return type.startswith(_LOAD_BALANCER_CONDITIONS)

@@ -2,7 +2,8 @@
 
 These are proxies, and local pods that are still waiting for a node and may move to another cluster.
 For the thousands of other pods, only the few fields of `Pod` are kept in memory. Of the
-`managedFields` of a delegate, only the keys of the annotations that clients wrote are kept.
+`managedFields` of a delegate, only the keys of the annotations that users and controllers set are
+kept.
 """
 
 from __future__ import annotations
@@ -61,7 +62,11 @@ def _needs_raw_spec(pod: Pod) -> bool:
 
 
 def attach_raw_fields(pod: P, data: bytes | Raw) -> P:
-    """Return the pod with `origin` or `client_annotations` set, if mcs needs one of them."""
+    """Return the pod with the extra data that mcs needs from its JSON, `data`.
+
+    A pod that may get a delegate keeps its raw spec and `managedFields` in `origin`. A delegate
+    gets `client_annotations`. Other pods are returned unchanged.
+    """
     if not needs_raw_fields(pod):
         return pod
     raw = _raw_pods.decode(data)

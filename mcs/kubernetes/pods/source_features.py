@@ -1,4 +1,7 @@
-"""The features of a source cluster that a pod cannot take to another cluster.
+"""Detection of pods that work only in their source cluster.
+
+A *source feature* is something that a pod cannot take to another cluster, such as a service mesh, a
+cloud load balancer's readiness gate, or a cloud identity from the node.
 
 A pod that uses such a feature would start in a target, and then fail in a way that mcs cannot
 observe. The source therefore reports each feature as a dependency that no other cluster has, like a
@@ -30,7 +33,17 @@ _TARGET_IDENTITY: Final = "identity: target"
 
 
 class _Traits(NamedTuple):
-    """The properties of a pod by which the rules recognize features."""
+    """The parts of a pod that show whether it depends on its source, such as on a service mesh.
+
+    Attributes:
+        containers: The names of all containers, such as `istio-proxy`.
+        audiences: The audiences of projected ServiceAccount tokens.
+        drivers: The drivers of inline CSI volumes.
+        host_paths: The paths of `hostPath` volumes.
+        has_gke_account: Whether the pod's ServiceAccount uses GKE Workload Identity.
+        may_split_gang: Whether the pod is in a PodGroup whose size mcs does not know, so that
+            some members might stay in the source while others leave.
+    """
 
     pod: Pod
     containers: set[str]
@@ -43,12 +56,12 @@ class _Traits(NamedTuple):
 
 
 class SourceFeature(NamedTuple):
-    """A rule that recognizes a feature.
+    """One reason why a pod may work only in its source cluster, such as an Istio sidecar.
 
     Attributes:
-        name: The name of the dependency. It is stored in the log, so it must not change.
+        name: The name of the reason. It is stored in the event log, so it must not change.
         problem: A clause that says why the pod needs its source.
-        matches: Returns whether a pod uses the feature.
+        matches: Returns whether the reason applies to a pod.
         remedy: The annotation, without its domain, that lets the pod run in other clusters.
     """
 
@@ -144,7 +157,11 @@ _BY_NAME: Final = {feature.name: feature for feature in _FEATURES}
 
 
 class UsedFeatures(NamedTuple):
-    """The features that a pod uses, and whether they keep it in its source."""
+    """The reasons why a pod depends on its source cluster, such as a mesh sidecar.
+
+    `keep_in_source` is False if the pod may run remotely anyway, for example because it has the
+    annotation `allow-remote`.
+    """
 
     features: tuple[SourceFeature, ...] = ()
     keep_in_source: bool = False
@@ -155,7 +172,11 @@ class UsedFeatures(NamedTuple):
         return [Dependency(kind=SOURCE_FEATURE, name=feature.name) for feature in features]
 
     def list_messages(self, keys: Keys, subject: str = "the pod") -> list[str]:
-        """Return a message for the pod's user about each feature."""
+        """Return a message for each reason why the pod depends on its source cluster.
+
+        Each message starts with `subject`, and continues with "can run only in its source cluster,
+        because …" or "may not work in another cluster, because …".
+        """
         messages = []
         for feature in self.features:
             if self.keep_in_source:
@@ -177,15 +198,16 @@ def find_source_features(
     may_stay: bool,
     is_target: bool = True,
 ) -> UsedFeatures:
-    """Return the features of its source that a pod uses.
+    """Return what ties a pod to its source, such as a mesh sidecar, and whether it must stay.
 
     Args:
         pod: The elected pod.
-        spec: Its complete spec.
+        spec: The pod's complete spec.
         keys: The annotation and label keys of mcs.
         cluster_labels: The labels of the pod's source.
         may_stay: Whether the pod can run in its source without a delegate.
-        is_target: Whether the source is a target too. If not, a proxy that stays would never start.
+        is_target: Whether the source also has the target role. If not, the pod is allowed to
+            leave, because it would never start in the source.
     """
     traits = _collect_traits(pod, spec, keys, may_stay=may_stay)
     features = tuple(
@@ -210,7 +232,11 @@ def find_source_features(
 
 
 def describe_feature(name: str, key_prefix: str = "") -> str:
-    """Return why a feature keeps a pod in its source, as text that follows the pod's name."""
+    """Explain why a pod must stay in its source, and which annotation lets it run remotely.
+
+    `name` identifies a `SourceFeature`, such as a mesh sidecar. The text has no subject, and starts
+    with "can run only in its source cluster".
+    """
     # A newer agent can report a feature that this version does not know.
     feature = _BY_NAME.get(name) or SourceFeature(name, f"it uses {name}", bool)
     return (
@@ -220,7 +246,10 @@ def describe_feature(name: str, key_prefix: str = "") -> str:
 
 
 def describe_required_features(dependencies: Iterable[Dependency]) -> list[str]:
-    """Return the result of `describe_feature` for each feature among a pod's dependencies."""
+    """Explain each `SourceFeature`, such as a mesh sidecar, that keeps a pod in its source.
+
+    Other kinds of dependencies, such as volume claims, are skipped.
+    """
     return [describe_feature(item.name) for item in dependencies if item.kind == SOURCE_FEATURE]
 
 
@@ -249,6 +278,9 @@ def _collect_traits(pod: Pod, spec: Json, keys: Keys, *, may_stay: bool) -> _Tra
 
 
 def _list_objects(parent: Json, key: str) -> list[Json]:
-    """Return the objects in a list of a manifest that no API server has validated yet."""
+    """Return the dicts in the list `parent[key]`, and ignore values of any other type.
+
+    The manifest may be malformed, because no API server has validated it yet.
+    """
     value = parent.get(key)
     return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []

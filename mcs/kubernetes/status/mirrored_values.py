@@ -49,7 +49,7 @@ def select_mirrored_conditions(
 
 
 def find_unmet_load_balancer_gate(proxy: Pod) -> Condition | None:
-    """Return the `Ready` condition of a proxy that waits for its cluster's load balancer, or None.
+    """Return `Ready=False` for a proxy whose load balancer readiness gate is unmet, or None.
 
     The delegate can be ready earlier, because GKE sets the gate's condition to true on any pod that
     is not behind one of its load balancers.

@@ -110,7 +110,7 @@ class PodTemplate(NamedTuple):
             source: The cluster in which the pods would be created.
             created: The creation time of the pods.
             cluster_labels: The labels of the source cluster.
-            is_target: Whether the source cluster is a target too.
+            is_target: Whether the source cluster also has the target role.
 
         Raises:
             BadManifest: The pod template is invalid.

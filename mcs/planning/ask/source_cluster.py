@@ -70,7 +70,7 @@ class SourceCluster:
     Attributes:
         name: The name of the cluster.
         objects: The objects of the input.
-        is_target: Whether the cluster is a target too.
+        is_target: Whether the cluster also has the target role.
         is_known: Whether the state has the cluster's nodes and objects. Only targets report them.
         visible_namespaces: The only namespaces that the user may learn about, or None for all.
     """

@@ -180,7 +180,11 @@ class LogSegmentIndexer(Listener):
         self.segment.used = self._metered.usage.get_totals(self.state.now_ns // 1_000_000)
 
     def before_observation(self, state: State, _message: DecodedObservation) -> None:
-        """Save the result of a burst of changes, before a later observation changes the counts."""
+        """Add a sample for changes that are not sampled yet, if they are old enough.
+
+        This runs before the next observation is applied, so that the sample has the counts as they
+        were after those changes.
+        """
         # A sample applies until the next sample, and the next cycle may be hours away.
         now_ms = state.now_ns // 1_000_000
         if self._unsampled_ms and now_ms - self._unsampled_ms >= self.segment.spacing.gap_ms:

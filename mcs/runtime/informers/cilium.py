@@ -25,8 +25,8 @@ RETRY_S: Final = 1.0
 class CiliumInformer:
     """A cache of Cilium's policies, which stays empty in a cluster without Cilium.
 
-    Cilium is detected by its endpoints for the pods in `mcs_namespace`. Its CRDs prove nothing,
-    because they remain after Cilium is uninstalled.
+    Cilium is detected by the CiliumEndpoint objects in `mcs_namespace`. Cilium's CRDs prove
+    nothing, because they remain after Cilium is uninstalled.
 
     Attributes:
         synced: Set after the first detection, once any policies have been listed.
@@ -85,7 +85,10 @@ class CiliumInformer:
             await asyncio.Event().wait()
 
     async def _count(self, kind: Kind[Any]) -> int | None:
-        """Count the objects in the namespace of mcs, or return None for an unavailable kind."""
+        """Count the objects of a kind, or return None if the kind is unknown or forbidden.
+
+        For a namespaced kind, only the objects in the namespace of mcs count.
+        """
         namespace = self._mcs_namespace if kind.namespaced else ""
 
         async def count() -> int | None:

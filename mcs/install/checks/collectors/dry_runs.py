@@ -161,7 +161,10 @@ async def _try_deployment(
 
 
 async def _catch_refusal(request: Awaitable[object]) -> ClusterError | None:
-    """Return the error of a dry run, ignoring name conflicts and missing support for dry runs."""
+    """Await a dry-run request, and return its error, or None if the object was accepted.
+
+    The result is also None if the object already exists, or if a webhook does not support dry runs.
+    """
     try:
         await request
     except AlreadyExists:

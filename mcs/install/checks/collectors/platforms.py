@@ -68,7 +68,11 @@ class _TolerantReader:
 async def collect_platform_facts(
     cluster: Cluster, version: str, known: PlatformFacts
 ) -> PlatformFacts:
-    """Return a copy of `known` with the cluster's objects. Errors are stored in `unread`."""
+    """Read the objects that reveal a cluster's platform and add-ons, such as nodes and CRDs.
+
+    Return a copy of `known` with those objects added. Failed requests raise no error, but are
+    listed in the result's field `unread`.
+    """
     reader = _TolerantReader(cluster)
     listed, reader.definitions = await asyncio.gather(
         reader.list(kinds.NAMESPACES), reader.list(_DEFINITIONS)

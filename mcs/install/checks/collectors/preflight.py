@@ -91,7 +91,7 @@ async def run_preflight_checks(
 
 
 def _get_planned_roles(objects: Sequence[Json]) -> Sequence[str]:
-    """Return the roles of the agent among `objects`."""
+    """Return the cluster roles, such as source and target, that the agent's manifest sets."""
     for manifest in objects:
         if manifest["kind"] == "Deployment" and get_dict(manifest, "metadata")["name"] == AGENT_APP:
             agent = msgspec.convert(manifest, ReplicatedWorkload)
