@@ -14,10 +14,13 @@ from collections.abc import Sequence
 from typing import Final, cast
 
 from mcs.deployment.kinds import get_kind_of_manifest
+from mcs.deployment.workloads import build_app_labels
 from mcs.install.sites import InstallationSite
 from mcs.kubernetes.drift import contains
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import NETWORK_POLICIES
+from mcs.kubernetes.objects.network_policies import select_isolating_policies
+from mcs.kubernetes.status.rollout import DEPLOYMENTS
 
 DEFAULTS_ANNOTATION: Final = "multicluster-scheduler/default-fields"
 """The annotation that lists the fields for which mcs has set a default.
@@ -132,18 +135,29 @@ def _keep_changed_defaults(manifest: Json, stored: Json) -> list[str]:
 async def _keep_egress_limits(site: InstallationSite, spec: Json, stored: Json) -> None:
     """Remove the allow-all egress rule from a NetworkPolicy's new `spec`, if necessary.
 
-    The rule is removed if the installed policy `stored` has no egress rules, but another policy in
-    the namespace does. An upgrade would otherwise override the administrator's limits.
+    The rule is removed if the installed policy `stored` has no egress rules, and the administrator
+    has limited egress in another way. An upgrade would otherwise override those limits.
     """
     if "egress" in spec and _look_up(stored, ("spec", "egress")) is None:
-        namespace = str(get_dict(stored, "metadata")["namespace"])
-        for each in (await site.api.list(NETWORK_POLICIES, namespace=namespace)).items:
-            policy = await site.read_if_exists(NETWORK_POLICIES, each.metadata.name, namespace)
-            if any(get_list(get_dict(policy, "spec"), "egress")):
-                spec.pop("egress", None)
+        metadata = cast(dict[str, str], stored["metadata"])
+        if await _has_chosen_egress_rules(site, metadata["name"], metadata["namespace"]):
+            del spec["egress"]
     # Adding the type `Egress` without a rule would block all outgoing connections.
     if "egress" not in spec:
         spec["policyTypes"] = get_dict(stored, "spec")["policyTypes"]
+
+
+async def _has_chosen_egress_rules(site: InstallationSite, name: str, namespace: str) -> bool:
+    """Return whether an administrator has chosen where the Deployment `name` may connect."""
+    listed = await site.api.list(NETWORK_POLICIES, namespace=namespace)
+    specs = [each.spec for each in listed.items]
+    if any(rule for spec in specs for rule in get_list(spec, "egress")):
+        return True
+    # If the pods are ready although NetworkPolicies deny all egress, a policy of another kind, such
+    # as Cilium's or Calico's, allows their connections.
+    deployment = await site.read_if_exists(DEPLOYMENTS, name, namespace)
+    is_ready = _look_up(deployment, ("status", "readyReplicas"))
+    return bool(is_ready and select_isolating_policies(specs, build_app_labels(name), "Egress"))
 
 
 def _keep_platform_exclusions(manifest: Json, stored: Json) -> None:

@@ -13,6 +13,7 @@ from mcs.install.checks.platform_facts import PlatformFacts
 from mcs.kubernetes.consent import list_targets_of_accounts
 from mcs.kubernetes.kinds import Object
 from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT
+from mcs.kubernetes.objects.network_policies import select_isolating_policies
 from mcs.kubernetes.platforms import Platform
 from mcs.settings import RELAY, SOURCE, TARGET
 
@@ -156,6 +157,9 @@ def find_cilium_policies(facts: PlatformFacts) -> Iterator[str]:
         each.metadata.namespace
         for each in facts.network_policies
         if not each.spec.get("podSelector")
+        and select_isolating_policies([each.spec], {})
+        # An empty rule allows all connections.
+        and all(each.spec.get("ingress") or ())
     }
     for policy in facts.cilium_policies:
         namespace = policy.metadata.namespace

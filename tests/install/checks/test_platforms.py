@@ -186,6 +186,22 @@ async def test_a_harmless_configuration_causes_no_warning(objects, version):
     assert [*find_platform_problems(await collect(objects, version))] == []
 
 
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"policyTypes": ["Egress"]},
+        {"ingress": [{}]},
+        {"podSelector": {"matchLabels": {"app": "web"}}},
+    ],
+)
+async def test_only_a_policy_that_denies_ingress_to_all_pods_ends_the_cilium_warning(spec):
+    objects = CILIUM_POLICY + network_policy("other", **spec)
+
+    (problem,) = find_platform_problems(await collect(objects))
+
+    assert "policy ml/db" in problem.text
+
+
 async def test_the_suggested_cilium_setting_ends_the_warning():
     (problem,) = find_platform_problems(await collect(cilium("")))
 
