@@ -58,7 +58,7 @@ _WEBHOOKS: Final = "MutatingWebhookConfiguration"
 async def keep_changed_fields(
     site: InstallationSite, objects: Sequence[Json]
 ) -> tuple[list[Json], list[str]]:
-    """Copy changes to installed objects, such as a raised memory limit, into the new manifests.
+    """Keep an administrator's changes, such as a raised memory limit, in the new manifests.
 
     Return the adjusted manifests, and messages that list the preserved fields.
     """

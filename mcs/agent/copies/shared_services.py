@@ -339,7 +339,7 @@ class ServiceCopyController:
             self._warn(source, key, spec, error.message)
 
     async def _delete(self, key: ServiceKey, cached: _CachedService) -> bool:
-        """Delete a Service copy unless it was just modified. Return False if the copy stays."""
+        """Delete a Service copy unless it changed after it was cached. Return False if it stays."""
         if cached.is_terminating:
             return False
         try:

@@ -26,7 +26,7 @@ class PlatformRule(NamedTuple):
         roles: The rule applies only to a cluster that has all of these roles.
         find: A function that yields the names of the objects that show the conflict.
         effect: What goes wrong. `{found}` stands for the names of those objects.
-        remedy: What the user can do. `{facts}` stands for the `PlatformFacts`.
+        remedy: What the user can do. The text may contain fields such as `{facts.namespace}`.
     """
 
     name: str

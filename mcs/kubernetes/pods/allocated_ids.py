@@ -64,7 +64,7 @@ def find_admitted_ids(spec: Json, written: Json) -> dict[str, list[str]]:
 def remove_admitted_ids(
     spec: Json, admitted: Mapping[str, Sequence[str]], namespace: Namespace | None
 ) -> None:
-    """Remove the user and group IDs that admission in the source added from a delegate's spec.
+    """Remove from a delegate's spec the user and group IDs that the source's admission added.
 
     `spec` is changed in place, and only if OpenShift assigns IDs in the target's `namespace`.
     """

@@ -180,7 +180,7 @@ class LogSegmentIndexer(Listener):
         self.segment.used = self._metered.usage.get_totals(self.state.now_ns // 1_000_000)
 
     def before_observation(self, state: State, _message: DecodedObservation) -> None:
-        """Add a sample for changes that are not sampled yet, if they are old enough.
+        """Add the pod counts to the timeline if this observation ends a quiet period.
 
         This runs before the next observation is applied, so that the sample has the counts as they
         were after those changes.
