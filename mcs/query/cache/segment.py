@@ -182,8 +182,7 @@ class LogSegmentIndexer(Listener):
     def before_observation(self, state: State, _message: DecodedObservation) -> None:
         """Add the pod counts to the timeline if this observation ends a quiet period.
 
-        This runs before the next observation is applied, so that the sample has the counts as they
-        were after those changes.
+        The observation is not folded yet, so the counts are still those of the quiet period.
         """
         # A sample applies until the next sample, and the next cycle may be hours away.
         now_ms = state.now_ns // 1_000_000
