@@ -110,7 +110,8 @@ async def test_the_web_ui_requires_port_forward_permission_and_survives_an_upgra
     assert shown == ["kind-c1", "kind-c2"]
 
     kept = list(yaml.safe_load_all(await succeed(clusters, f"{INSTALL} --dry-run")))
-    assert [each["metadata"]["name"] for each in kept].count("mcs-ui") == 3
+    kinds = sorted(each["kind"] for each in kept if each["metadata"]["name"] == "mcs-ui")
+    assert kinds == ["Deployment", "NetworkPolicy", "ResourceQuota", "ServiceAccount"]
 
 
 def answers(clusters, command, *paths):
