@@ -208,7 +208,8 @@ def test_control_plane_processes_exit_when_their_parent_is_killed(tmp_path, monk
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=Path.cwd()) as parent:
         children = [int(text) for text in parent.stdout.readline().split()]
         parent.send_signal(signal.SIGKILL)
-    assert len(children) == 5
+    # These are etcd, the three Kubernetes components, KWOK and the imitated platform.
+    assert len(children) == 6
     asyncio.run(eventually(lambda: not any(_is_running(child) for child in children)))
 
 
