@@ -16,8 +16,8 @@ The table lists the invariants that each defect may violate, and a seed that fin
 The entry "crash" means that a process fails with an unexpected error.
 The entry "determinism" means that two runs of the same seed differ.
 
-Any new request in mcs changes the random latencies and failures of a run.
-Each test therefore repeats the same workload and faults up to {VARIANTS} times, with new latencies.
+Whether a seed finds its defect depends on random latencies, which any new request in mcs shifts.
+Each test therefore runs its simulation up to {VARIANTS} times, and changes only the latencies.
 If the test still misses its defect, run `make seeds DEFECT="part of the name"`.
 That command searches up to {BUDGET} seeds, and updates this table.
 Without `DEFECT`, the command checks all seeds, and replaces the seeds that no longer work.
