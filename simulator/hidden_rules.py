@@ -11,8 +11,8 @@ from collections.abc import Callable, Mapping, Sequence
 from random import Random
 from typing import Any, Final, cast
 
+from mcs.admission.elected_pods import PodRefusal, admit_pod
 from mcs.errors import ClusterError, Forbidden
-from mcs.kubernetes.admission.elected_pods import PodRefusal, admit_pod
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.kinds import EVENTS, NODES, PODS, Namespace, Pod
 from mcs.names import Keys

@@ -19,8 +19,11 @@ LAYERS = [
     {"names", "quantities", "accelerators", "durations"},
     {"events"},
     {"kubernetes"},
+    {"networking"},
+    {"admission"},
     {"projections"},
     {"decisions"},
+    {"lifecycle"},
     {"ports"},
     {"settings"},
     {"deployment"},
@@ -46,6 +49,7 @@ USE_PORTS_ONLY = (
 PURE = (
     *("mcs.errors", "mcs.names", "mcs.quantities", "mcs.events", "mcs.kubernetes"),
     *("mcs.projections", "mcs.decisions", "mcs.install.checks"),
+    *("mcs.networking", "mcs.admission", "mcs.lifecycle", "mcs.planning.workloads"),
 )
 PURE_IMPORTS = {"msgspec", "numpy", "sortedcontainers", "yaml"}
 IMPURE_STDLIB = {

@@ -6,11 +6,11 @@ import re
 import pytest
 from hypothesis import given, settings, strategies
 
-from mcs.decisions.reason_text import _format_rounded_up
 from mcs.demo.introduction import _format_rough_duration
 from mcs.durations import SECOND_NS, parse_duration_ns
 from mcs.errors import BadSettings
 from mcs.kubernetes.objects.tenancy import DURATION_SYNTAX, NamespaceTemplate
+from mcs.lifecycle.reason_text import _format_rounded_up
 from mcs.log.snapshots import _format_age
 from mcs.planning.statistics import format_wait
 from mcs.query.pods.history_table import format_short_duration

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from mcs import stand_in
-from mcs.kubernetes.pods.stand_ins import build_stand_in_command
+from mcs.networking.stand_ins import build_stand_in_command
 from tools.polling import eventually
 from tools.process.free_ports import reserve_port
 

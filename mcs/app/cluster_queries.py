@@ -1,6 +1,6 @@
 """Delivery of a command's queries to mcs through the API server of a cluster.
 
-See `mcs.kubernetes.admission.placement_queries` for how the API server and the agent handle them.
+See `mcs.admission.placement_queries` for how the API server and the agent handle them.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ import msgspec
 
 from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
 from mcs.adapters.kubernetes.login import build_impersonation_headers
-from mcs.errors import Busy, Forbidden, NotFound, NotReady, Unavailable, Unreachable
-from mcs.kubernetes.admission.placement_queries import (
+from mcs.admission.placement_queries import (
     NOT_AUTHORIZED_MESSAGE,
     QUERY_PLURAL,
     PlacementQuerySpec,
     PlacementQueryStatus,
     get_placement_query_kind,
 )
+from mcs.errors import Busy, Forbidden, NotFound, NotReady, Unavailable, Unreachable
 from mcs.kubernetes.kinds import Metadata
 from mcs.names import Keys
 from mcs.runtime.control.queries import QueryRequest, QueryResponse

@@ -13,21 +13,10 @@ import msgspec
 from mcs.adapters.http.webhook_certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import ReviewHandler, WebhookServer, remove_token
 from mcs.adapters.process.clock import SystemClock
-from mcs.agent.peers.evictions import EvictionAdmissionHandler
-from mcs.agent.webhook.certificates import CertificateSecret
-from mcs.agent.webhook.implied_election import fetch_child_annotations, is_in_elected_namespace
-from mcs.agent.webhook.injected_values import InjectedValueFetcher
-from mcs.agent.webhook.log_budget import EventLogRateLimiter
-from mcs.agent.webhook.queries import QueryAdmissionHandler
-from mcs.agent.webhook.registration import WebhookRegistration
-from mcs.agent.webhook.runtime_classes import fetch_class_labels
-from mcs.agent.webhook.webhook import WebhookController
-from mcs.agent.webhook.workloads import WorkloadAdmissionHandler
-from mcs.errors import BadSettings
-from mcs.kubernetes.admission.hints import review_annotation_mistakes
-from mcs.kubernetes.admission.implied_election import choose_namespace_annotations
-from mcs.kubernetes.admission.pod_review import review_pod
-from mcs.kubernetes.admission.registration import (
+from mcs.admission.hints import review_annotation_mistakes
+from mcs.admission.implied_election import choose_namespace_annotations
+from mcs.admission.pod_review import review_pod
+from mcs.admission.registration import (
     CHILDREN_PATH,
     EVICTION_PATH,
     HINTS_PATH,
@@ -39,7 +28,18 @@ from mcs.kubernetes.admission.registration import (
     WebhookService,
     WebhookUrl,
 )
-from mcs.kubernetes.admission.result_review import review_argo_task_result
+from mcs.admission.result_review import review_argo_task_result
+from mcs.agent.peers.evictions import EvictionAdmissionHandler
+from mcs.agent.webhook.certificates import CertificateSecret
+from mcs.agent.webhook.implied_election import fetch_child_annotations, is_in_elected_namespace
+from mcs.agent.webhook.injected_values import InjectedValueFetcher
+from mcs.agent.webhook.log_budget import EventLogRateLimiter
+from mcs.agent.webhook.queries import QueryAdmissionHandler
+from mcs.agent.webhook.registration import WebhookRegistration
+from mcs.agent.webhook.runtime_classes import fetch_class_labels
+from mcs.agent.webhook.webhook import WebhookController
+from mcs.agent.webhook.workloads import WorkloadAdmissionHandler
+from mcs.errors import BadSettings
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
 from mcs.ports import Cluster

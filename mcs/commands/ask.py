@@ -47,7 +47,7 @@ def _refuse_kustomization(
 ) -> None:
     """Explain what to use instead of kubectl's option `--kustomize`."""
     if folder:
-        from mcs.kubernetes.manifest_reader import describe_kustomization
+        from mcs.planning.workloads.manifest_reader import describe_kustomization
 
         raise BadSettings(describe_kustomization(folder))
 

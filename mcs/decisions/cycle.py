@@ -19,14 +19,14 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from mcs.decisions.capacity.selection import ClusterSelector
-from mcs.decisions.compaction import advance_compaction
 from mcs.decisions.cycle_budget import CycleBudget
-from mcs.decisions.delegate_updates import update_delegates
-from mcs.decisions.local_bindings import record_local_bindings
-from mcs.decisions.placement import PlacementOptions, place_pods
+from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.placement.local_bindings import record_local_bindings
+from mcs.decisions.placement.placement_cycle import PlacementOptions, place_pods
 from mcs.decisions.reservations.releases import release_finished_reservations
-from mcs.decisions.withdrawals import decide_withdrawals
+from mcs.decisions.upkeep.compaction import advance_compaction
+from mcs.decisions.upkeep.delegate_updates import update_delegates
+from mcs.decisions.upkeep.withdrawals import decide_withdrawals
 from mcs.events.decisions import ClusterLost, ClusterRecovered, ClusterRemoved, Decision
 from mcs.projections.membership import ClusterMember
 from mcs.projections.state import State

@@ -1,7 +1,7 @@
 """The table of the agent's RBAC permissions, each with its reason and its restrictions.
 
 `docs/security/rbac.md` shows the same table. RBAC restricts a permission to names and namespaces
-where it can. The admission policies in `mcs.kubernetes.admission.agent_policies` restrict the
+where it can. The admission policies in `mcs.admission.agent_policies` restrict the
 remaining permissions.
 """
 
@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from mcs.admission.agent_policies import COPIES_ROLE
+from mcs.admission.registration import WEBHOOK
 from mcs.deployment.permissions import (
     ADMISSION_GROUP,
     AGENT_APP,
@@ -19,8 +21,6 @@ from mcs.deployment.permissions import (
     PermissionScope,
 )
 from mcs.deployment.relay_permissions import AGENT_RELAY_PERMISSIONS, CILIUM_PERMISSION
-from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
-from mcs.kubernetes.admission.registration import WEBHOOK
 from mcs.kubernetes.cluster_labels import CLUSTER_PROPERTY_KINDS
 from mcs.kubernetes.kinds import CLAIMS, ROLES, SERVICE_ACCOUNTS
 from mcs.kubernetes.nodes.karpenter_pools import KARPENTER_POOLS
@@ -29,12 +29,12 @@ from mcs.kubernetes.nodes.virtual_nodes import AUTHENTICATION_CONFIG_MAP
 from mcs.kubernetes.objects.claim_templates import CLAIM_TEMPLATES
 from mcs.kubernetes.objects.cluster_profiles import CLUSTER_PROFILES
 from mcs.kubernetes.objects.devices import DEVICE_KINDS
-from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES
 from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE, TASK_RESULTS
 from mcs.kubernetes.objects.tenancy import get_tenancy_policy_kind
 from mcs.kubernetes.pods.delegate_sets import get_delegate_set_kind
 from mcs.names import EXEC_ROLE, Keys
+from mcs.networking.gateway_slices import ENDPOINT_SLICES
 from mcs.settings import SOURCE, TARGET
 
 _WATCH: Final = ("list", "watch")

@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from mcs.admission.registration import WEBHOOK
 from mcs.deployment.permissions import (
     ADMISSION_GROUP,
     AGENT_APP,
@@ -24,7 +25,6 @@ from mcs.deployment.rbac import (
     build_rule,
 )
 from mcs.deployment.workloads import DeploymentSettings, build_deployment, build_service_account
-from mcs.kubernetes.admission.registration import WEBHOOK
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.serving_certificates import APPROVED_SIGNERS, SIGNING_REQUESTS
 from mcs.settings import SOURCE

@@ -8,6 +8,48 @@ from typing import Any, Final, cast
 import msgspec
 import yaml
 
+from mcs.admission.agent_policies import (
+    AGENT_SOURCE_POLICIES,
+    build_agent_policies,
+    build_stand_in_image_policy,
+)
+from mcs.admission.annotation_policies import (
+    ANNOTATIONS_POLICY,
+    BINDINGS_POLICY,
+    build_annotations_policy,
+    build_pod_binding_admission_policy,
+)
+from mcs.admission.change_policy import CHANGES_POLICY, build_unsupported_changes_policy
+from mcs.admission.fallback_policy import (
+    build_fallback_policy,
+    build_namespace_fallback_policy,
+)
+from mcs.admission.gate_policies import (
+    GATE_POLICY,
+    GATE_WARNING_POLICY,
+    build_gate_policy,
+    build_gate_warning_policy,
+)
+from mcs.admission.hold_policy import build_hold_policy
+from mcs.admission.implied_election import build_namespace_label_policy
+from mcs.admission.namespace_policies import (
+    NAMESPACE_POLICY_NAMES,
+    build_namespace_policies,
+)
+from mcs.admission.policies import (
+    DELEGATES_POLICY,
+    NODES_POLICY,
+    PROXIES_POLICY,
+    build_delegate_labels_policy,
+    build_policy_binding,
+    build_proxy_namespace_policy,
+    build_virtual_node_deletion_policy,
+)
+from mcs.admission.registration import (
+    SECRET_PATHS_ANNOTATION,
+    WebhookService,
+    build_webhook_configuration,
+)
 from mcs.deployment.cert_controller import build_cert_controller_objects
 from mcs.deployment.delegate_sets import build_delegate_set_crd
 from mcs.deployment.permissions import AGENT_APP, WEBHOOK_SECRET
@@ -32,48 +74,6 @@ from mcs.deployment.workloads import (
     build_namespace_and_account,
     build_service,
     build_service_monitor_objects,
-)
-from mcs.kubernetes.admission.agent_policies import (
-    AGENT_SOURCE_POLICIES,
-    build_agent_policies,
-    build_stand_in_image_policy,
-)
-from mcs.kubernetes.admission.annotation_policies import (
-    ANNOTATIONS_POLICY,
-    BINDINGS_POLICY,
-    build_annotations_policy,
-    build_pod_binding_admission_policy,
-)
-from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, build_unsupported_changes_policy
-from mcs.kubernetes.admission.fallback_policy import (
-    build_fallback_policy,
-    build_namespace_fallback_policy,
-)
-from mcs.kubernetes.admission.gate_policies import (
-    GATE_POLICY,
-    GATE_WARNING_POLICY,
-    build_gate_policy,
-    build_gate_warning_policy,
-)
-from mcs.kubernetes.admission.hold_policy import build_hold_policy
-from mcs.kubernetes.admission.implied_election import build_namespace_label_policy
-from mcs.kubernetes.admission.namespace_policies import (
-    NAMESPACE_POLICY_NAMES,
-    build_namespace_policies,
-)
-from mcs.kubernetes.admission.policies import (
-    DELEGATES_POLICY,
-    NODES_POLICY,
-    PROXIES_POLICY,
-    build_delegate_labels_policy,
-    build_policy_binding,
-    build_proxy_namespace_policy,
-    build_virtual_node_deletion_policy,
-)
-from mcs.kubernetes.admission.registration import (
-    SECRET_PATHS_ANNOTATION,
-    WebhookService,
-    build_webhook_configuration,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT, KUBELET_PORT_COUNT

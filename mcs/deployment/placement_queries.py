@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from mcs.deployment.delegate_sets import build_crd
-from mcs.deployment.permissions import RBAC_GROUP
-from mcs.deployment.rbac import build_role_with_binding
-from mcs.kubernetes.admission.placement_queries import (
+from mcs.admission.placement_queries import (
     QUERY_PLURAL,
     build_query_policy,
     get_placement_query_kind,
 )
+from mcs.deployment.delegate_sets import build_crd
+from mcs.deployment.permissions import RBAC_GROUP
+from mcs.deployment.rbac import build_role_with_binding
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.names import Keys
 

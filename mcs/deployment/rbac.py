@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final, cast
 
+from mcs.admission.agent_policies import COPIES_ROLE
 from mcs.deployment.agent_permissions import list_agent_permissions
 from mcs.deployment.permissions import (
     AGENT_APP,
@@ -15,7 +16,6 @@ from mcs.deployment.permissions import (
     Permission,
     PermissionScope,
 )
-from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
 from mcs.names import EXEC_ROLE, Keys, format_stand_in_namespace

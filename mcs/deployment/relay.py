@@ -20,8 +20,8 @@ from mcs.deployment.workloads import (
     build_service_monitor_objects,
 )
 from mcs.kubernetes.json_data import Json, get_dict
-from mcs.kubernetes.objects.alias_services import RELAY_SELECTOR_LABELS
 from mcs.names import ALIAS_PORTS, RELAY_APP, STAND_IN_PORT, format_stand_in_namespace
+from mcs.networking.alias_services import RELAY_SELECTOR_LABELS
 from mcs.settings import SOURCE
 
 

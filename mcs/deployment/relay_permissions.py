@@ -9,8 +9,8 @@ from mcs.deployment.permissions import (
     PermissionScope,
 )
 from mcs.kubernetes.kinds import SERVICE_ACCOUNTS
-from mcs.kubernetes.objects.cilium_policies import CILIUM_ENDPOINTS, CILIUM_POLICY_KINDS
-from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES
+from mcs.networking.cilium_policies import CILIUM_ENDPOINTS, CILIUM_POLICY_KINDS
+from mcs.networking.gateway_slices import ENDPOINT_SLICES
 from mcs.settings import RELAY, SOURCE, TARGET
 
 _WATCH: Final = ("list", "watch")

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from mcs.admission.policies import quote_cel
 from mcs.deployment.delegate_sets import build_crd
 from mcs.events.tenancy import MAX_PATTERNS, PATTERN_SYNTAX, RESERVED_NAMES
-from mcs.kubernetes.admission.policies import quote_cel
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.referenced_objects import POD_SECURITY_LABEL
 from mcs.kubernetes.objects.tenancy import (

@@ -19,8 +19,8 @@ from mcs.install.sites import InstallationSite
 from mcs.kubernetes.drift import contains
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import NETWORK_POLICIES
-from mcs.kubernetes.objects.network_policies import select_isolating_policies
 from mcs.kubernetes.status.rollout import DEPLOYMENTS
+from mcs.networking.network_policies import select_isolating_policies
 
 DEFAULTS_ANNOTATION: Final = "multicluster-scheduler/default-fields"
 """The annotation that lists the fields for which mcs has set a default.

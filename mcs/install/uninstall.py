@@ -14,6 +14,8 @@ from typing import Any, Final
 import msgspec
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
+from mcs.admission.agent_policies import COPIES_ROLE
+from mcs.admission.policies import ADMISSION_API
 from mcs.agent.copies.namespace_access import ROLE_BINDINGS
 from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.nats_server import SERVER_NAMESPACE
@@ -31,8 +33,6 @@ from mcs.install.removal import delete_and_wait
 from mcs.install.sites import NAMESPACE, InstallationSite, build_namespace, connect_to_clusters
 from mcs.install.smoke_test import NAMESPACE as TEST_NAMESPACE
 from mcs.install.waiting import InstallProgress
-from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
-from mcs.kubernetes.admission.policies import ADMISSION_API
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import (
     CLAIMS,
@@ -52,7 +52,6 @@ from mcs.kubernetes.kinds import (
     Pod,
 )
 from mcs.kubernetes.nodes.serving_certificates import REQUEST_SELECTOR, SIGNING_REQUESTS
-from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.kubernetes.objects.tenancy import CREATED_FOR_LABEL, build_opening_labels, get_creator
 from mcs.kubernetes.ownership import PodRole, classify_pod, find_hold, is_ungated
@@ -64,6 +63,7 @@ from mcs.names import (
     Keys,
     format_stand_in_namespace,
 )
+from mcs.networking.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
 
 _VIRTUAL_NODE_SELECTOR: Final = f"{VIRTUAL_NODE_TAINT}={PROVIDER}"
 _STAND_IN_NAMESPACE: Final = format_stand_in_namespace(NAMESPACE)

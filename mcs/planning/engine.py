@@ -17,9 +17,9 @@ from typing import ClassVar, Final, Generic, TypeVar
 
 import msgspec
 
-from mcs.decisions.capacity.reserved import get_tick_s
 from mcs.decisions.cycle import decide
-from mcs.decisions.placement import PlacementOptions
+from mcs.decisions.evaluation.reserved import get_tick_s
+from mcs.decisions.placement.placement_cycle import PlacementOptions
 from mcs.events import subjects
 from mcs.events.decisions import (
     Decision,

@@ -25,9 +25,9 @@ import numpy.typing as npt
 from mcs.accelerators import list_accelerators
 from mcs.decisions.capacity.drained import add_pod_slot
 from mcs.decisions.capacity.node_filter import add_required_affinity_term
+from mcs.decisions.capacity.node_fit import count_replicas
 from mcs.decisions.capacity.scores import ClusterScores
-from mcs.decisions.node_fit import count_replicas
-from mcs.decisions.runtime_classes import resolve_runtime_class
+from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import PodPlaced
 from mcs.planning.workload import create_seeded_generator

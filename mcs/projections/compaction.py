@@ -1,4 +1,4 @@
-"""The progress of log compaction, which `mcs.decisions.compaction` carries out."""
+"""The progress of log compaction, which `mcs.decisions.upkeep.compaction` carries out."""
 
 from __future__ import annotations
 

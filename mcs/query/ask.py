@@ -7,10 +7,10 @@ from functools import partial
 
 import msgspec
 
-from mcs.kubernetes.workloads.discovery import ManifestContents, find_workloads
 from mcs.planning.ask.results import AskResult, DryRunResult
 from mcs.planning.ask.source_cluster import SourceCluster, resolve_source_cluster
 from mcs.planning.ask.stages import dry_run_stages
+from mcs.planning.workloads.discovery import ManifestContents, find_workloads
 from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State
 from mcs.query.progress import ProgressCallback, QueryProgress, ignore_progress_or_notice

@@ -17,7 +17,7 @@ import msgspec
 
 from mcs.errors import BadSettings, Refused, Unavailable
 from mcs.kubernetes.kinds import SERVICES
-from mcs.kubernetes.objects.alias_services import AliasService, parse_alias_service
+from mcs.networking.alias_services import AliasService, parse_alias_service
 from mcs.ports import DuplexConnection
 from mcs.relay.context import RelayContext
 from mcs.relay.pods import PodIdentity

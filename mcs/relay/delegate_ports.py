@@ -17,8 +17,8 @@ import msgspec
 
 from mcs.deployment.workloads import build_app_labels
 from mcs.errors import Refused, Unavailable
-from mcs.kubernetes.pods.stand_ins import MAX_PORT
 from mcs.names import RELAY_APP
+from mcs.networking.stand_ins import MAX_PORT
 from mcs.ports import DuplexConnection
 from mcs.relay.context import RelayContext
 from mcs.relay.pods import PodIdentity

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.ownership import find_delegate_owner
-from mcs.kubernetes.pods.network_view import NETWORK_PODS, NetworkPod
 from mcs.names import Keys, split_placement_id
+from mcs.networking.network_view import NETWORK_PODS, NetworkPod
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
 from mcs.runtime.overdue_proxies import parse_deadline_s

@@ -6,10 +6,10 @@ import hashlib
 import itertools
 from typing import NamedTuple
 
-from mcs.kubernetes.objects.network_policies import (
+from mcs.networking.network_policies import (
     IngressClient,
 )
-from mcs.kubernetes.objects.open_services import (
+from mcs.networking.open_services import (
     BackendEndpoint,
     RoutingService,
     ServiceName,

@@ -18,9 +18,9 @@ import msgspec
 from mcs.errors import LogLost, Unavailable, flatten_errors
 from mcs.kubernetes.consent import includes_target, list_targets_of_accounts, list_targets_of_object
 from mcs.kubernetes.kinds import SERVICE_ACCOUNTS
-from mcs.kubernetes.objects.open_services import API_SERVER, EXTERNAL_NAME
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.names import TARGET_LABELS
+from mcs.networking.open_services import API_SERVER, EXTERNAL_NAME
 from mcs.ports import DuplexConnection
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Placement

@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from mcs.errors import Refused
-from mcs.kubernetes.objects.open_services import ServiceName
+from mcs.networking.open_services import ServiceName
 from mcs.runtime.counters import COUNTERS
 
 SERVICE_TOPIC: Final = "service"

@@ -19,8 +19,8 @@ from mcs.deployment.workloads import build_app_labels
 from mcs.errors import Refused, Unavailable
 from mcs.kubernetes.kinds import PODS, Metadata, Pod
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.stand_ins import StandIn, StandInRoute, list_pod_addresses
 from mcs.names import RELAY_APP, STAND_IN_PORT, format_stand_in_namespace
+from mcs.networking.stand_ins import StandIn, StandInRoute, list_pod_addresses
 from mcs.ports import DuplexConnection
 from mcs.relay.context import RelayContext
 from mcs.relay.delegate_ports import CONNECT_TOPIC, MAX_TESTED_PORTS, PodCheck, PodPortRequest

@@ -20,9 +20,9 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.user_messages import MAX_MESSAGE, ProxyNotice
 from mcs.errors import AlreadyExists, ClusterError
 from mcs.kubernetes.kinds import EVENTS, Pod
+from mcs.lifecycle.user_messages import MAX_MESSAGE, ProxyNotice
 from mcs.names import PodKey
 from mcs.ports import Clock, Cluster, Manifest
 from mcs.runtime.counters import COUNTERS

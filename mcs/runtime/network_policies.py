@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from mcs.errors import ClusterError
 from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS, NetworkPolicy, Pod
-from mcs.kubernetes.objects.cilium_policies import is_allowed_by_cilium
-from mcs.kubernetes.objects.network_policies import (
+from mcs.networking.cilium_policies import is_allowed_by_cilium
+from mcs.networking.network_policies import (
     IngressClient,
     Labels,
     is_egress_allowed,

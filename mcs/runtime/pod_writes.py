@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import PODS, Pod
-from mcs.kubernetes.pods.gate import build_local_to_remote_patch, build_remote_binding
+from mcs.lifecycle.gate import build_local_to_remote_patch, build_remote_binding
 from mcs.names import Keys, PodKey
 from mcs.ports import Cluster, Patch
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from mcs.admission.elected_pods import PodRefusal, admit_pod
+from mcs.admission.review_response import RequestingUser
 from mcs.errors import Forbidden
-from mcs.kubernetes.admission.elected_pods import PodRefusal, admit_pod
-from mcs.kubernetes.admission.review_response import RequestingUser
 from mcs.kubernetes.kinds import Namespace
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
 from mcs.testing.api_server.cluster import Mutator

@@ -12,23 +12,23 @@ from collections.abc import Container, Mapping, Sequence
 import msgspec
 
 from mcs.accelerators import list_accelerators
-from mcs.decisions.capacity.selection import ClusterSelector
+from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
+from mcs.decisions.constraints.topology import TopologyPlanner
 from mcs.decisions.cycle_budget import CycleBudget
-from mcs.decisions.gang_scheduling import (
+from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.groups.gang_scheduling import (
     GangOutcome,
     list_active_placements,
     mark_group_too_large,
     place_group,
 )
-from mcs.decisions.inferred_placement import (
+from mcs.decisions.groups.inferred_placement import (
     find_inferred_cluster,
     pin_follower,
     refine_member_verdicts,
 )
-from mcs.decisions.placement import PlacementCycle
-from mcs.decisions.runtime_classes import resolve_runtime_class
-from mcs.decisions.topology import TopologyPlanner
-from mcs.decisions.verdict_basis import (
+from mcs.decisions.placement.placement_cycle import PlacementCycle
+from mcs.decisions.placement.verdict_basis import (
     FactsBehindVerdict,
     build_booking_for_pod_ahead,
     find_facts_behind_verdict,

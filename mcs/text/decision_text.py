@@ -8,13 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from mcs.decisions.reason_text import (
-    NO_CLUSTER,
-    format_group_verdict,
-    format_reason,
-    format_verdict,
-    sort_by_relevance,
-)
 from mcs.events.decisions import (
     ClusterLost,
     ClusterRecovered,
@@ -38,6 +31,13 @@ from mcs.events.decisions import (
     SchedulerClaimed,
     SchedulerHeartbeat,
     Verdict,
+)
+from mcs.lifecycle.reason_text import (
+    NO_CLUSTER,
+    format_group_verdict,
+    format_reason,
+    format_verdict,
+    sort_by_relevance,
 )
 from mcs.names import get_pool_of_prospective_node, split_placement_id
 from mcs.text.amounts import format_amounts

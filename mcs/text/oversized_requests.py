@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from mcs.decisions.node_fit import count_replicas, find_node_exclusion
-from mcs.decisions.runtime_classes import resolve_runtime_class
+from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
+from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.events.decisions import Insufficient, Verdict
 from mcs.events.frames import SCHEMA_WITH_RESERVATIONS
 from mcs.projections.equivalence import VerdictsByCluster

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mcs.decisions.capacity.source_limits import (
+from mcs.decisions.constraints.source_limits import (
     SourceLimits,
     list_closed_pools_that_fit,
     sum_gang_requests,

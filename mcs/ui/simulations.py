@@ -19,13 +19,13 @@ import msgspec
 
 from mcs.app.log_source import LogSource
 from mcs.decisions.policies.registry import PLAIN
-from mcs.decisions.reason_text import NO_FORECAST, format_forecast
 from mcs.errors import BadSettings, McsError, Unavailable
 from mcs.events.forecasts import Forecast
-from mcs.kubernetes.manifest_reader import ManifestReader
+from mcs.lifecycle.reason_text import NO_FORECAST, format_forecast
 from mcs.log.points_in_time import parse_point_in_time
 from mcs.planning.ask.report import convert_dry_run_to_json
 from mcs.planning.forecast import MAX_PLACEMENTS_FOR_QUICK_FORECAST, forecast_if_federation_is_small
+from mcs.planning.workloads.manifest_reader import ManifestReader
 from mcs.ports import ChildProcessRunner
 from mcs.projections.state import State
 from mcs.query.ask import simulate_submission

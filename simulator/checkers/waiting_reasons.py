@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from mcs.decisions.reason_text import format_reason
 from mcs.events.decisions import Exclusion
+from mcs.lifecycle.reason_text import format_reason
 from mcs.names import VIRTUAL_NODE_PREFIX, Keys
 from mcs.projections.membership import ClusterMember
 from mcs.projections.state import State

@@ -8,12 +8,12 @@ import contextlib
 import itertools
 
 from mcs.adapters.process.clock import SystemClock
+from mcs.admission.elected_pods import admit_pod
 from mcs.agent.agent import Agent
 from mcs.agent.controllers import CONTROLLERS
 from mcs.errors import Forbidden, Unreachable
 from mcs.events import codec
 from mcs.events.decisions import Policy
-from mcs.kubernetes.admission.elected_pods import admit_pod
 from mcs.kubernetes.kinds import LEASES, NAMESPACES, NODES, PODS
 from mcs.names import OPEN_NAMESPACE, format_virtual_node_name
 from mcs.ports import Patch, Stream

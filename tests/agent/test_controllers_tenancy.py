@@ -8,7 +8,8 @@ import contextlib
 
 import pytest
 
-from mcs.decisions.capacity import selection, source_limits
+from mcs.decisions.constraints import source_limits
+from mcs.decisions.evaluation import evaluator as selection
 from mcs.errors import Unreachable
 from mcs.events import codec
 from mcs.events.constraints import HOSTNAME_LABEL

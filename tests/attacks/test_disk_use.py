@@ -1,9 +1,9 @@
 """One tenant's pods do not fill the disk of the log."""
 
-from mcs.decisions.rejections import reject_for_error
 from mcs.errors import Invalid
 from mcs.events.decisions import PodPlaced, Policy
 from mcs.kubernetes.observations import observe_proxy
+from mcs.lifecycle.rejections import reject_for_error
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
 from tests.log_builder import World, node
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from mcs.kubernetes.admission.registration import WEBHOOK_TIMEOUT_S
+from mcs.admission.registration import WEBHOOK_TIMEOUT_S
 from tests.containers.recipes import recipe
 from tests.containers.runs import LIMIT_S
 from tools.demo.argo_federation import NAMESPACE, ArgoFederation

@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from mcs.kubernetes.pods.stand_ins import StandInRoute, build_stand_in_manifest
+from mcs.networking.stand_ins import StandInRoute, build_stand_in_manifest
 from tests.containers.served_pods import (
     CLOSED_PORT,
     COUNT_PORT,

@@ -10,18 +10,18 @@ from mcs.adapters.http.webhook_certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
-from mcs.agent.webhook.certificates import CertificateSecret
-from mcs.agent.webhook.registration import WebhookRegistration
-from mcs.agent.webhook.webhook import WebhookController
-from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, build_unsupported_changes_policy
-from mcs.kubernetes.admission.hints import review_annotation_mistakes
-from mcs.kubernetes.admission.pod_review import review_pod
-from mcs.kubernetes.admission.policies import (
+from mcs.admission.change_policy import CHANGES_POLICY, build_unsupported_changes_policy
+from mcs.admission.hints import review_annotation_mistakes
+from mcs.admission.pod_review import review_pod
+from mcs.admission.policies import (
     PROXIES_POLICY,
     build_policy_binding,
     build_proxy_namespace_policy,
 )
-from mcs.kubernetes.admission.registration import HINTS_PATH, PODS_PATH, WebhookUrl
+from mcs.admission.registration import HINTS_PATH, PODS_PATH, WebhookUrl
+from mcs.agent.webhook.certificates import CertificateSecret
+from mcs.agent.webhook.registration import WebhookRegistration
+from mcs.agent.webhook.webhook import WebhookController
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.names import Keys
 from tools.cluster.api import ApiError

@@ -18,8 +18,8 @@ from mcs.deployment.workloads import DeploymentSettings
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.nodes.virtual_nodes import build_node_manifest
-from mcs.kubernetes.pods.gate import build_run_local_patch, build_run_remote_patch
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
+from mcs.lifecycle.gate import build_run_local_patch, build_run_remote_patch
 from mcs.names import GATE, OPEN_NAMESPACE, VIRTUAL_NODE_TAINT, format_placement_id
 from mcs.runtime.pod_writes import patch_pod
 from tests.control_planes.pods import path, plain, pod

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from mcs.kubernetes.admission.policies import (
+from mcs.admission.policies import (
     build_admission_policy,
     build_policy_binding,
     build_refusing_validation,

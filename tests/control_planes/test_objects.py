@@ -19,7 +19,8 @@ from mcs.kubernetes.nodes.virtual_nodes import (
 )
 from mcs.kubernetes.observations import observe_delegate, observe_pod, observe_proxy
 from mcs.kubernetes.pods.delegate import build_delegate_manifest
-from mcs.kubernetes.status import proxy_status, scheduled_condition
+from mcs.kubernetes.status import scheduled_condition
+from mcs.lifecycle import proxy_status
 from mcs.names import Keys, PodKey
 from mcs.ports import Patch
 from tests.kubernetes.proxies import admitted as as_proxy

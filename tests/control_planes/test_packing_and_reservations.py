@@ -12,8 +12,8 @@ from collections import Counter
 
 import pytest
 
-from mcs.kubernetes.admission.hold_policy import HOLD_MESSAGE
-from mcs.kubernetes.admission.policies import (
+from mcs.admission.hold_policy import HOLD_MESSAGE
+from mcs.admission.policies import (
     build_admission_policy,
     build_policy_binding,
     build_refusing_validation,

@@ -19,10 +19,10 @@ import aiohttp
 import pytest
 import yaml
 
+from mcs.admission.placement_queries import NOT_AUTHORIZED_MESSAGE
 from mcs.app.cluster_queries import open_query_sender
 from mcs.deployment.placement_queries import build_placement_query_objects
 from mcs.errors import Forbidden, NoSuchMoment, NotReady, Unavailable
-from mcs.kubernetes.admission.placement_queries import NOT_AUTHORIZED_MESSAGE
 from mcs.names import Keys
 from mcs.query.errors import NotInLog
 from mcs.query.listings.pods import PodFilter

@@ -15,18 +15,18 @@ from mcs.adapters.http.webhook_certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
+from mcs.admission.policies import ADMISSION_API, build_resource_rule
+from mcs.admission.review_response import encode_review_response
 from mcs.app.webhook import WebhookSettings, start_webhook
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings, build_app_labels
-from mcs.kubernetes.admission.policies import ADMISSION_API, build_resource_rule
-from mcs.kubernetes.admission.review_response import encode_review_response
 from mcs.kubernetes.objects.tenancy import (
     NamespaceTemplate,
     build_namespace_manifest,
     build_template_objects,
 )
-from mcs.kubernetes.pods.stand_ins import StandInRoute, build_stand_in_manifest
 from mcs.names import OPEN_NAMESPACE
+from mcs.networking.stand_ins import StandInRoute, build_stand_in_manifest
 from mcs.settings import AgentSettings
 from tests.adapters.http.test_webhook_server import post
 from tests.control_planes.served_webhook import ELECTED, KEYS, dry, is_proxy, pod, pods

@@ -7,6 +7,12 @@ import pytest
 
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
+from mcs.admission.policies import (
+    build_admission_policy,
+    build_policy_binding,
+    build_refusing_validation,
+    build_resource_rule,
+)
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.shared_namespaces import build_open_namespace
 from mcs.deployment.workloads import DeploymentSettings
@@ -14,12 +20,6 @@ from mcs.install.checks.check import CheckSeverity
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.collectors.preflight import run_preflight_checks
 from mcs.install.diagnosis import read_cluster_facts
-from mcs.kubernetes.admission.policies import (
-    build_admission_policy,
-    build_policy_binding,
-    build_refusing_validation,
-    build_resource_rule,
-)
 from tools.cluster.controlplane import ControlPlane
 from tools.polling import eventually
 

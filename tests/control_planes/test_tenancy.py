@@ -11,7 +11,7 @@ import re
 import msgspec
 import pytest
 
-from mcs.kubernetes.admission.namespace_policies import NAMESPACE_POLICY_NAMES
+from mcs.admission.namespace_policies import NAMESPACE_POLICY_NAMES
 from mcs.kubernetes.objects.tenancy import (
     CREATED_FOR_LABEL,
     NamespaceTemplate,

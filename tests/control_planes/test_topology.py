@@ -11,9 +11,9 @@ from collections import Counter
 import pytest
 import yaml
 
-from mcs.decisions.local_wait import UNGATE_AFTER_S
 from mcs.events.constraints import HOSTNAME_LABEL
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
+from mcs.lifecycle.local_wait import UNGATE_AFTER_S
 from tests.control_planes.conftest import opt_in
 from tests.control_planes.pods import DOMAIN, path, pod, pods_of, template
 from tests.control_planes.replayed_log import nodes, replayed_log

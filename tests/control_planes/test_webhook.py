@@ -9,7 +9,7 @@ import pytest
 from mcs.adapters.http.webhook_certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.adapters.process.clock import SystemClock
-from mcs.kubernetes.admission.registration import PODS_PATH, WEBHOOK
+from mcs.admission.registration import PODS_PATH, WEBHOOK
 from mcs.kubernetes.kinds import WEBHOOKS
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from tests.control_planes.served_webhook import (

@@ -15,9 +15,9 @@ from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.dependencies import list_pod_dependencies
 from mcs.kubernetes.pods.inferred_groups import find_workload_name
 from mcs.kubernetes.pods.resource_requests import compute_pod_requests
-from mcs.kubernetes.workloads.discovery import find_workloads
+from mcs.planning.workloads.discovery import find_workloads
 from tests.control_planes.pods import path
-from tests.kubernetes.workloads.sample_objects import GPU, build_object, observe_pods
+from tests.planning.workloads.sample_objects import GPU, build_object, observe_pods
 from tools.cluster.controlplane import ControlPlane, KubectlFailed
 from tools.polling import eventually
 from tools.third_party.jobset import JobSet

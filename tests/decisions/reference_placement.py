@@ -9,7 +9,7 @@ from datetime import datetime
 import msgspec
 import numpy as np
 
-from mcs.decisions.node_fit import count_replicas, find_node_exclusion
+from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
 from mcs.decisions.policies.auto import to_packing_policy
 from mcs.decisions.policies.candidates import Candidates
 from mcs.decisions.policies.cheapest import DEAREST

@@ -1,6 +1,6 @@
 """Defects that make autoscalers add two nodes for one pod."""
 
-from mcs.decisions import relocation
+from mcs.decisions.placement import relocation
 from tests.defects.defect import Defect, Edit
 
 HAS_NO_PATIENCE = Defect(

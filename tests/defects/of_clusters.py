@@ -4,10 +4,8 @@ from mcs.agent.copies.copy_collector import CopyGarbageCollector
 from mcs.agent.executor.creations import DelegateCreator
 from mcs.agent.feedback.proxy_views import ProxyStateTracker
 from mcs.agent.virtual_nodes.controller import VirtualNodeController
-from mcs.decisions import delegate_reconciler, proxy_reconciler
 from mcs.kubernetes.observations import observe_proxy
-from mcs.kubernetes.pods import gate
-from mcs.kubernetes.status import proxy_status
+from mcs.lifecycle import delegate_reconciler, gate, proxy_reconciler, proxy_status
 from tests.defects.defect import Defect, Edit
 
 READ_SECRET = (

@@ -1,8 +1,8 @@
 """Defects that let a pod starve, or that break the rules of node reservations."""
 
 from mcs.agent.executor import steering
-from mcs.decisions.capacity.reserved import ReservedCapacity
-from mcs.decisions.placement import PlacementCycle
+from mcs.decisions.evaluation.reserved import ReservedCapacity
+from mcs.decisions.placement.placement_cycle import PlacementCycle
 from mcs.decisions.reservations import node_search, releases
 from mcs.decisions.reservations.planner import ReservationPlanner
 from simulator.plan_generator import FIRST_RESERVATIONS_SEED

@@ -1,16 +1,11 @@
 """Defects in folding and deciding, which also affect the checkers that replay the log."""
 
-from mcs.decisions import (
-    cycle,
-    cycle_frames,
-    gang_placement,
-    gang_scheduling,
-    node_fit,
-    placement,
-    withdrawals,
-)
-from mcs.decisions.capacity import node_columns
+from mcs.decisions import cycle, cycle_frames
+from mcs.decisions.capacity import node_columns, node_fit
 from mcs.decisions.capacity.scores import ClusterScores
+from mcs.decisions.groups import gang_placement, gang_scheduling
+from mcs.decisions.placement import placement_cycle as placement
+from mcs.decisions.upkeep import withdrawals
 from mcs.events import codec
 from mcs.projections import decision_folds, observation_folds
 from mcs.projections.backlog import ProxyTable

@@ -3,8 +3,9 @@
 from mcs.agent.feedback.adoption import PodAdopter
 from mcs.agent.local_wait.controller import LocalWaitController
 from mcs.agent.observer.unhandled_pods import UnhandledPodTimer
-from mcs.decisions import local_wait, relocation, retry_order
-from mcs.kubernetes.pods import gate
+from mcs.decisions.constraints import backoff as retry_order
+from mcs.decisions.placement import relocation
+from mcs.lifecycle import gate, local_wait
 from simulator.plan_generator import FIRST_HIDDEN_RULES_SEED
 from tests.defects.defect import Defect, Edit
 

@@ -1,6 +1,6 @@
 from mcs.deployment.relay import build_relay_objects
 from mcs.deployment.workloads import build_app_labels
-from mcs.kubernetes.objects.alias_services import RELAY_SELECTOR_LABELS
+from mcs.networking.alias_services import RELAY_SELECTOR_LABELS
 from tests.deployment.test_manifests import SETTINGS
 
 

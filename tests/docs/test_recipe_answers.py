@@ -3,11 +3,11 @@
 import pytest
 
 from mcs.errors import BadManifest
-from mcs.kubernetes.manifest_reader import ManifestReader
 from mcs.planning.ask.results import DryRunAnswer
+from mcs.planning.workloads.manifest_reader import ManifestReader
 from tests.docs.pages import DOCS, ROOT, blocks
-from tests.kubernetes.workloads.workflow_manifests import GPU, build_workflow
 from tests.planning.ask.manifests import ELECT, federation, nodes, submit
+from tests.planning.workloads.workflow_manifests import GPU, build_workflow
 
 MANIFESTS = {
     **{

@@ -11,8 +11,8 @@ from mcs.commands.relay import relay
 from mcs.commands.scheduler import scheduler
 from mcs.events.decisions import DEFAULT_POLICY, Policy
 from mcs.install.checks.catalogue import ALL_CHECKS
-from mcs.kubernetes.objects.cilium_policies import NETWORK_PLUGIN_ANNOTATION
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, TARGET_LABELS, Keys
+from mcs.networking.cilium_policies import NETWORK_PLUGIN_ANNOTATION
 from tests.docs.pages import ROOT, code, read_page, sections, table
 
 SETTINGS = [

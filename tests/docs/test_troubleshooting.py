@@ -2,10 +2,10 @@
 
 import re
 
-from mcs.decisions.reason_text import format_reason
 from mcs.deployment.workloads import METRICS_PORT, build_app_labels
 from mcs.errors import REMEDY
 from mcs.events.decisions import Exclusion
+from mcs.lifecycle.reason_text import format_reason
 from tests.docs.pages import sections, slug, table
 
 

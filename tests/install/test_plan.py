@@ -4,13 +4,13 @@ import msgspec
 import pytest
 
 import mcs
+from mcs.admission.registration import SECRET_PATHS_ANNOTATION
 from mcs.commands.cli_support.label_and_pool_options import pop_label_and_pool_edits
 from mcs.errors import BadSettings
 from mcs.install.changes import compare_settings
 from mcs.install.option_checks import list_option_warnings, resolve_edited_clusters
 from mcs.install.plan import InstallOptions, annotate_image_id, build_cluster_manifests
 from mcs.install.sites import InstallationSite
-from mcs.kubernetes.admission.registration import SECRET_PATHS_ANNOTATION
 from mcs.kubernetes.status.rollout import ReplicatedWorkload
 
 NEW = InstallationSite("c1", "arn:aws:eks:c1", None)

@@ -3,7 +3,7 @@
 import copy
 import json
 
-from mcs.kubernetes.admission.elected_pods import PodAdmission, admit_pod
+from mcs.admission.elected_pods import PodAdmission, admit_pod
 from mcs.kubernetes.pods.pod_decoding import decode_pod
 from mcs.names import Keys
 from mcs.ports import Patch

@@ -3,6 +3,7 @@ import json
 import msgspec
 import pytest
 
+from mcs.admission.elected_pods import RequestingUser
 from mcs.events.constraints import Constraints, Dependency, Taint
 from mcs.events.groups import Group
 from mcs.events.observations import (
@@ -13,7 +14,6 @@ from mcs.events.observations import (
     ProxyObserved,
     VirtualNodeObserved,
 )
-from mcs.kubernetes.admission.elected_pods import RequestingUser
 from mcs.kubernetes.kinds import Node, Pod
 from mcs.kubernetes.observations import (
     find_node_pool,

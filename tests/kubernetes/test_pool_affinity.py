@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.decisions.node_fit import find_node_exclusion
+from mcs.decisions.capacity.node_fit import find_node_exclusion
 from mcs.events.node_pools import NodePoolObserved
 from mcs.kubernetes.kinds import PodSpec
 from mcs.kubernetes.pods.constraints import extract_scheduling_constraints

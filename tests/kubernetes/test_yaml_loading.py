@@ -12,8 +12,8 @@ import yaml
 import mcs
 from mcs.adapters.kubernetes.kubeconfig import Kubeconfig
 from mcs.errors import BadManifest, BadSettings
-from mcs.kubernetes.manifest_reader import ManifestReader
 from mcs.kubernetes.yaml_loading import YamlBudget, load_yaml_documents, parse_yaml_events
+from mcs.planning.workloads.manifest_reader import ManifestReader
 
 
 def chain(first, level, count):

@@ -5,11 +5,11 @@ from dataclasses import replace
 import msgspec
 import pytest
 
-from mcs.decisions.reason_text import format_forecast
 from mcs.events import subjects
 from mcs.events.forecasts import Forecast, NoForecastCause
 from mcs.events.groups import Group
 from mcs.events.observations import PodObserved
+from mcs.lifecycle.reason_text import format_forecast
 from mcs.planning.engine import fold_simulated_observations
 from mcs.planning.estimate.autoscaler import AutoscalerSettings
 from mcs.planning.estimate.workload_simulation import WorkloadSimulation, simulate_workload
@@ -17,8 +17,8 @@ from mcs.planning.forecast import forecast
 from mcs.planning.futures.durations import MIN_PAST_RUNS
 from mcs.planning.workload import WorkloadPod
 from mcs.projections.serialization import serialize_state
-from tests.decisions.test_namespace_rules import rule
-from tests.planning.workloads import cluster, gang, node, pod, workload
+from tests.decisions.constraints.test_namespace_rules import rule
+from tests.planning.sample_workloads import cluster, gang, node, pod, workload
 
 NODE_CPU = 4000
 NOW_S = 14_100

@@ -3,7 +3,7 @@
 from mcs.events.constraints import Constraints
 from mcs.planning.estimate.workload_simulation import simulate_workload
 from mcs.planning.workload import create_pod_shape, create_seeded_generator
-from tests.planning.workloads import GPU, cluster, gang, node, pod, workload
+from tests.planning.sample_workloads import GPU, cluster, gang, node, pod, workload
 
 
 def test_pod_shapes_with_the_same_requests_are_equal():

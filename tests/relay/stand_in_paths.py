@@ -5,8 +5,8 @@ import contextlib
 import json
 
 from mcs.kubernetes.kinds import NAMESPACES, NETWORK_POLICIES, PODS
-from mcs.kubernetes.pods.stand_ins import StandInRoute, build_stand_in_manifest
 from mcs.names import STAND_IN_PORT, Keys
+from mcs.networking.stand_ins import StandInRoute, build_stand_in_manifest
 from mcs.ports import Patch
 from mcs.relay.context import RelayContext
 from mcs.relay.delegate_ports import DelegatePortServer

@@ -4,7 +4,7 @@ import pytest
 
 from mcs.errors import Forbidden, NotFound
 from mcs.kubernetes.kinds import NAMESPACES
-from mcs.kubernetes.objects.cilium_policies import (
+from mcs.networking.cilium_policies import (
     CILIUM_ENDPOINTS,
     CILIUM_POLICY_KINDS,
     NETWORK_PLUGIN_ANNOTATION,

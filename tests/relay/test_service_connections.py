@@ -11,8 +11,8 @@ from mcs.events.decisions import PodPlaced
 from mcs.events.observations import DelegateGone
 from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import NAMESPACES, NETWORK_POLICIES, PODS, SERVICES
-from mcs.kubernetes.objects.alias_services import build_alias_manifest
-from mcs.kubernetes.objects.open_services import API_SERVER, ServiceName
+from mcs.networking.alias_services import build_alias_manifest
+from mcs.networking.open_services import API_SERVER, ServiceName
 from mcs.ports import Stream
 from mcs.relay.alias_listeners import AliasListeners
 from mcs.relay.context import RelayContext

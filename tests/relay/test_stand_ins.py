@@ -8,8 +8,8 @@ import pytest
 from mcs.deployment.workloads import build_app_labels
 from mcs.errors import Unavailable
 from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS
-from mcs.kubernetes.pods.stand_ins import build_route_patch, parse_stand_in
 from mcs.names import RELAY_APP
+from mcs.networking.stand_ins import build_route_patch, parse_stand_in
 from tests.relay.stand_in_paths import (
     CLIENT,
     DELEGATE,

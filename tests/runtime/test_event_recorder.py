@@ -4,9 +4,9 @@ import msgspec
 import pytest
 
 from mcs.adapters.process.clock import SystemClock
-from mcs.decisions.user_messages import ProxyNotice
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import EVENTS
+from mcs.lifecycle.user_messages import ProxyNotice
 from mcs.names import PodKey
 from mcs.runtime import event_recorder
 from mcs.runtime.counters import COUNTERS

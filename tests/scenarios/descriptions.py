@@ -2,7 +2,6 @@
 
 import msgspec
 
-from mcs.decisions.reason_text import format_group_verdict, format_reason, format_verdict
 from mcs.events.decisions import (
     DelegateUpdated,
     PlacementWithdrawn,
@@ -40,6 +39,7 @@ from mcs.events.observations import (
 )
 from mcs.kubernetes.kinds import EVENTS, LEASES, NODES, PODS
 from mcs.kubernetes.status.delegate_status import decode_delegate_status
+from mcs.lifecycle.reason_text import format_group_verdict, format_reason, format_verdict
 from mcs.names import Keys, split_placement_id
 from mcs.text.amounts import format_amounts
 from mcs.text.styled_text import to_plain_text

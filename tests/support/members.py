@@ -9,6 +9,7 @@ from typing import ClassVar
 import msgspec
 
 from mcs.adapters.process.clock import SystemClock
+from mcs.admission.elected_pods import admit_pod
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.errors import NoAnswer
@@ -16,7 +17,6 @@ from mcs.events import codec, subjects
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame, digest
 from mcs.events.observations import ClusterJoined
-from mcs.kubernetes.admission.elected_pods import admit_pod
 from mcs.kubernetes.kinds import NAMESPACES, NODES, PODS
 from mcs.kubernetes.pods.delegate import build_delegate_manifest, compute_manifest_digest
 from mcs.log.cluster_status import ClusterStatus

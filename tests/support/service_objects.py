@@ -4,9 +4,9 @@ import contextlib
 
 from mcs.errors import AlreadyExists
 from mcs.kubernetes.kinds import NAMESPACES, SERVICES
-from mcs.kubernetes.objects.gateway_slices import SERVICE_NAME_LABEL
-from mcs.kubernetes.objects.open_services import BACKEND_SLICES
 from mcs.names import TARGET_LABELS
+from mcs.networking.gateway_slices import SERVICE_NAME_LABEL
+from mcs.networking.open_services import BACKEND_SLICES
 
 OPEN_TO_C2 = {f"{TARGET_LABELS}c2": "enabled"}
 

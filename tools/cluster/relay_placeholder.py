@@ -5,8 +5,8 @@ machine. The pod itself only sleeps.
 """
 
 from mcs.deployment.workloads import build_app_labels, build_service
-from mcs.kubernetes.objects.alias_services import RELAY_SELECTOR_LABELS
 from mcs.names import RELAY_APP, STAND_IN_PORT
+from mcs.networking.alias_services import RELAY_SELECTOR_LABELS
 from tools.cluster.controlplane import ControlPlane
 
 NAMESPACE = "mcs-system"

@@ -29,12 +29,12 @@ from mcs.agent.copies.messages import (
 )
 from mcs.agent.copies.target_objects import CopyOverrideFinder
 from mcs.agent.sealed.requests import request_batch
-from mcs.decisions import rejections
 from mcs.errors import ClusterError, Unavailable
 from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.kinds import Metadata, Pod
 from mcs.kubernetes.objects.copies import decode_copies_annotation, extract_copy_content
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.lifecycle import rejections
 from mcs.projections.placement import Placement
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.log_fields import LogFields

@@ -13,13 +13,13 @@ import logging
 from asyncio import TaskGroup
 from typing import Final
 
+from mcs.admission.agent_policies import COPIES_ROLE
 from mcs.agent.copies.copy_writer import describe_error_without_content
 from mcs.agent.copies.namespace_cleanup import NamespaceCleaner
-from mcs.decisions.rejections import accepts_delegates
 from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
-from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Kind, MetadataOnlyObject, Namespace
+from mcs.lifecycle.rejections import accepts_delegates
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.namespaces import NamespaceInformer

@@ -16,19 +16,19 @@ from mcs.agent.copies.copy_table import CopyKey
 from mcs.agent.copies.copy_writer import CopyWriter, describe_error_without_content
 from mcs.errors import Forbidden, Invalid, NotFound
 from mcs.kubernetes.kinds import PODS, SERVICES, Kind, Metadata, Pod
-from mcs.kubernetes.objects.alias_services import find_source_of_name_service
 from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME, decode_copies_annotation
-from mcs.kubernetes.objects.gateway_slices import (
-    ENDPOINT_SLICES,
-    GATEWAY_MANAGER,
-    MANAGED_BY_LABEL,
-    SERVICE_NAME_LABEL,
-)
 from mcs.kubernetes.objects.shared_services import find_source_of_service_copy
 from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.status.reachability import service_selector_matches
 from mcs.names import Keys, is_virtual_node_name
+from mcs.networking.alias_services import find_source_of_name_service
+from mcs.networking.gateway_slices import (
+    ENDPOINT_SLICES,
+    GATEWAY_MANAGER,
+    MANAGED_BY_LABEL,
+    SERVICE_NAME_LABEL,
+)
 from mcs.ports import Cluster
 
 # With this many owner references, even the largest Secret stays within the size limit of etcd.

@@ -23,7 +23,6 @@ from mcs.errors import AlreadyExists, Conflict, Forbidden, Invalid, NoAnswer, No
 from mcs.kubernetes.drift import contains
 from mcs.kubernetes.json_data import get_dict
 from mcs.kubernetes.kinds import LAST_APPLIED, SERVICES, Service, ServiceSpec
-from mcs.kubernetes.objects.alias_services import find_source_of_name_service
 from mcs.kubernetes.objects.shared_services import (
     build_service_copy,
     build_service_copy_patch,
@@ -34,6 +33,7 @@ from mcs.kubernetes.objects.shared_services import (
 )
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.status.reachability import service_selector_matches
+from mcs.networking.alias_services import find_source_of_name_service
 from mcs.projections.ledger import Ledger
 from mcs.runtime.informers.informer import Informer
 from mcs.runtime.informers.pods import PodEvent

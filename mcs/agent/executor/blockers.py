@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import Final
 
 from mcs.agent.context import AgentContext
-from mcs.decisions.rejections import format_creation_error
-from mcs.decisions.user_messages import BLOCKED, MAX_MESSAGE
 from mcs.errors import ClusterError
 from mcs.kubernetes.kinds import Pod
+from mcs.lifecycle.rejections import format_creation_error
+from mcs.lifecycle.user_messages import BLOCKED, MAX_MESSAGE
 from mcs.projections.placement import Placement
 from mcs.runtime.lasting_failures import LastingFailureTracker
 

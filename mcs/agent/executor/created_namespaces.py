@@ -18,8 +18,7 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.agent.webhook.identity import fetch_own_username
-from mcs.decisions import rejections
-from mcs.decisions.namespace_refusals import (
+from mcs.decisions.constraints.namespace_refusals import (
     check_created_namespace,
     check_new_namespace,
     check_template_class,
@@ -47,6 +46,7 @@ from mcs.kubernetes.objects.tenancy import (
     build_template_objects,
     get_creator,
 )
+from mcs.lifecycle import rejections
 from mcs.projections.placement import Placement
 
 # The interval at which a delegate checks whether its new namespace is ready.

@@ -30,8 +30,6 @@ from mcs.agent.executor.tolerations import find_missing_tolerations
 from mcs.agent.identity.token_controller import DelegateTokenController
 from mcs.agent.peers.manifests import SourcePodManifestFetcher, build_delegate
 from mcs.agent.source_services.controller import SourceServiceController
-from mcs.decisions import rejections
-from mcs.decisions.delegate_reconciler import DelegateCreationState
 from mcs.errors import (
     AlreadyExists,
     BadManifest,
@@ -46,8 +44,10 @@ from mcs.kubernetes.cluster_labels import remove_satisfied_requirements, require
 from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata, Namespace, Pod
 from mcs.kubernetes.ownership import find_delegate_owner, find_local_placement, is_gated, is_ungated
-from mcs.kubernetes.pods.gate import build_run_local_patch
 from mcs.kubernetes.pods.implied_tolerations import decode_user_pod_sent_to_target
+from mcs.lifecycle import rejections
+from mcs.lifecycle.delegate_reconciler import DelegateCreationState
+from mcs.lifecycle.gate import build_run_local_patch
 from mcs.names import PlacementId
 from mcs.ports import Clock, Manifest
 from mcs.projections.placement import Placement

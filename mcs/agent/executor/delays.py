@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from mcs.decisions.user_messages import MAX_MESSAGE
 from mcs.events.observations import DelegateDelayed
+from mcs.lifecycle.user_messages import MAX_MESSAGE
 from mcs.ports import Clock
 from mcs.projections.placement import Placement
 from mcs.runtime.lasting_failures import MIN_REPORT_INTERVAL_S, REPORT_AFTER_S

@@ -30,7 +30,11 @@ from mcs.agent.executor.gang_gates import GangGateOpener
 from mcs.agent.executor.local_pods import apply_or_cancel_local_pod_move
 from mcs.agent.executor.retention import EndedPlacementPruner, has_placement_ended
 from mcs.agent.executor.updates import DelegateUpdater
-from mcs.decisions.delegate_reconciler import (
+from mcs.errors import ClusterError, Conflict, NotFound
+from mcs.events import Decision, Observation, subjects
+from mcs.events.observations import DelegateGone, DelegateRejected
+from mcs.kubernetes.kinds import PODS, Pod
+from mcs.lifecycle.delegate_reconciler import (
     BindToVirtualNode,
     CreateDelegatePod,
     DelegateCreationState,
@@ -42,11 +46,7 @@ from mcs.decisions.delegate_reconciler import (
     WaitForChange,
     reconcile_delegate,
 )
-from mcs.decisions.rejections import format_creation_error
-from mcs.errors import ClusterError, Conflict, NotFound
-from mcs.events import Decision, Observation, subjects
-from mcs.events.observations import DelegateGone, DelegateRejected
-from mcs.kubernetes.kinds import PODS, Pod
+from mcs.lifecycle.rejections import format_creation_error
 from mcs.ports import StoredMessage
 from mcs.projections.placement import Placement, PlacementStage
 from mcs.runtime.informers.pods import PodEvent

@@ -5,15 +5,15 @@ from __future__ import annotations
 import contextlib
 import logging
 
-from mcs.decisions.delegate_reconciler import BindToVirtualNode, NoActionNeeded, ReturnToQueue
 from mcs.errors import Conflict, NotFound
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.gate import (
+from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
+from mcs.lifecycle.delegate_reconciler import BindToVirtualNode, NoActionNeeded, ReturnToQueue
+from mcs.lifecycle.gate import (
     build_held_return_patch,
     build_undo_local_to_remote_patch,
     build_wait_locally_patch,
 )
-from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
 from mcs.names import Keys
 from mcs.ports import Cluster
 from mcs.runtime.pod_writes import bind_to_virtual_node, get_pod_key, patch_pod

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 from typing import Any, Final, cast
 
-from mcs.decisions import rejections
 from mcs.errors import NotFound
 from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.json_data import Json
@@ -28,6 +27,7 @@ from mcs.kubernetes.objects.priority_classes import (
     find_default_priority_class,
     may_use_priority_class,
 )
+from mcs.lifecycle import rejections
 from mcs.ports import Cluster, Manifest
 from mcs.projections.placement import Placement
 from mcs.runtime.informers.objects import ReferencedObjectInformer

@@ -14,7 +14,6 @@ from typing import cast
 import msgspec
 
 from mcs.agent.context import AgentContext
-from mcs.decisions import rejections
 from mcs.errors import AlreadyExists, BadQuantity, ClusterError
 from mcs.events import Decision, Observation
 from mcs.events.observations import DelegateRejected
@@ -28,6 +27,7 @@ from mcs.kubernetes.pool_affinity import (
     build_closed_pools_requirements,
     build_existing_nodes_requirements,
 )
+from mcs.lifecycle import rejections
 from mcs.names import get_pool_of_prospective_node
 from mcs.ports import StoredMessage
 from mcs.projections.placement import Placement

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import msgspec
 
 from mcs.agent.context import AgentContext
-from mcs.decisions.taints import is_tolerated
+from mcs.decisions.capacity.taints import is_tolerated
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PodSpec, TolerationSpec
 from mcs.kubernetes.pods.constraints import to_toleration

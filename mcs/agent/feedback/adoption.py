@@ -9,12 +9,12 @@ from __future__ import annotations
 import logging
 from typing import Final
 
+from mcs.admission.not_elected import can_be_adopted
 from mcs.agent.context import AgentContext
 from mcs.errors import Conflict, Forbidden, NotFound
-from mcs.kubernetes.admission.not_elected import can_be_adopted
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.ownership import PodRole, classify_pod
-from mcs.kubernetes.pods.gate import build_wait_locally_patch
+from mcs.lifecycle.gate import build_wait_locally_patch
 from mcs.runtime.pod_writes import get_pod_key, patch_pod
 from mcs.settings import TARGET
 

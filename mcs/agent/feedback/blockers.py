@@ -11,11 +11,11 @@ import contextlib
 from http import HTTPStatus
 
 from mcs.agent.context import AgentContext
-from mcs.decisions.user_messages import BLOCKED, MAX_MESSAGE, format_delegate_blocker
 from mcs.errors import ClusterError
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
 from mcs.kubernetes.status.status_patch import build_status_patch, diff_conditions
+from mcs.lifecycle.user_messages import BLOCKED, MAX_MESSAGE, format_delegate_blocker
 from mcs.projections.placement import Placement
 from mcs.runtime.lasting_failures import LastingFailureTracker
 from mcs.runtime.pod_writes import patch_pod

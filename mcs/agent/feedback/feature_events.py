@@ -7,9 +7,9 @@ from typing import Final
 import msgspec
 
 from mcs.agent.context import AgentContext
-from mcs.decisions.user_messages import ProxyNotice
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.source_features import find_source_features
+from mcs.lifecycle.user_messages import ProxyNotice
 from mcs.names import SCHEDULER_NAME
 from mcs.runtime.pod_writes import get_pod_key
 from mcs.settings import TARGET

@@ -25,22 +25,6 @@ from mcs.agent.feedback.proxy_writer import ProxyWriter
 from mcs.agent.feedback.unelected import UnelectedPodReporter
 from mcs.agent.peers.probe_outputs import ProbeOutputFetcher
 from mcs.agent.peers.results import TaskResultCollector
-from mcs.decisions.local_wait import NO_DECISION_S
-from mcs.decisions.proxy_reconciler import (
-    CollectWorkflowResults,
-    FinishProxy,
-    ProxyView,
-    ShowDelegateStatus,
-    ShowWaitReason,
-    reconcile_proxy,
-)
-from mcs.decisions.user_messages import (
-    NO_DECISION_MESSAGE,
-    PLACEMENT_EVENT_REASONS,
-    ProxyNotice,
-    build_proxy_notice,
-    convert_delegate_event_to_notice,
-)
 from mcs.errors import ClusterError, Conflict, NotFound
 from mcs.events import Decision, Observation, subjects
 from mcs.events.decisions import (
@@ -63,6 +47,22 @@ from mcs.kubernetes.status.reachability import (
     CONNECTING_REASON,
     build_target_lost_condition,
     has_condition,
+)
+from mcs.lifecycle.local_wait import NO_DECISION_S
+from mcs.lifecycle.proxy_reconciler import (
+    CollectWorkflowResults,
+    FinishProxy,
+    ProxyView,
+    ShowDelegateStatus,
+    ShowWaitReason,
+    reconcile_proxy,
+)
+from mcs.lifecycle.user_messages import (
+    NO_DECISION_MESSAGE,
+    PLACEMENT_EVENT_REASONS,
+    ProxyNotice,
+    build_proxy_notice,
+    convert_delegate_event_to_notice,
 )
 from mcs.log.placement_ledger import LedgerListener, PlacementLedger
 from mcs.names import PodKey

@@ -12,9 +12,9 @@ import logging
 from typing import Final
 
 from mcs.agent.context import AgentContext
-from mcs.decisions.user_messages import MAX_MESSAGE, ProxyNotice
 from mcs.errors import Busy, Conflict, NotFound
 from mcs.events import Decision, Observation
+from mcs.lifecycle.user_messages import MAX_MESSAGE, ProxyNotice
 from mcs.names import PodKey
 from mcs.ports import StoredMessage
 from mcs.projections.ledger import Ledger

@@ -17,14 +17,14 @@ from collections.abc import Callable
 from mcs.agent.context import AgentContext
 from mcs.agent.gateway.gateway import ServiceGateway
 from mcs.agent.stand_ins.controller import StandInController
-from mcs.decisions.proxy_reconciler import ProxyStep, ShowDelegateStatus
 from mcs.events.observations import Phase
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.stand_ins import add_addresses_to_patch
 from mcs.kubernetes.status.reachability import is_target_network_joined
+from mcs.lifecycle.proxy_reconciler import ProxyStep, ShowDelegateStatus
 from mcs.names import is_virtual_node_name
+from mcs.networking.stand_ins import add_addresses_to_patch
 from mcs.runtime.informers.services import CachedService, ServiceInformer
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from mcs.agent.peers.results import TaskResultCollector
-from mcs.decisions.proxy_reconciler import ProxyView
 from mcs.events import Decision, Observation
 from mcs.events.decisions import (
     PlacementRestated,
@@ -24,6 +23,7 @@ from mcs.events.observations import (
     DelegateRejected,
 )
 from mcs.kubernetes.kinds import Pod
+from mcs.lifecycle.proxy_reconciler import ProxyView
 from mcs.log.cluster_status import ClusterStatus
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Placement, PlacementDesiredState

@@ -13,7 +13,21 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.agent.feedback.refused_metadata import RefusedMetadataTracker
-from mcs.decisions.proxy_reconciler import (
+from mcs.errors import ClusterError, Conflict, Forbidden, Invalid, NotFound
+from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.kinds import PODS, Condition, Pod
+from mcs.kubernetes.nodes.virtual_nodes import get_kubelet_ip
+from mcs.kubernetes.ownership import is_gated, is_ungated
+from mcs.kubernetes.pods.scale_down import build_deletion_cost_annotation
+from mcs.kubernetes.status import scheduled_condition
+from mcs.lifecycle import proxy_status
+from mcs.lifecycle.gate import (
+    build_local_to_remote_patch,
+    build_remote_binding,
+    build_run_remote_patch,
+    omit_virtual_node_toleration,
+)
+from mcs.lifecycle.proxy_reconciler import (
     BindProxy,
     CollectWorkflowResults,
     DeleteProxy,
@@ -23,19 +37,6 @@ from mcs.decisions.proxy_reconciler import (
     ShowDelegateStatus,
     ShowWaitReason,
 )
-from mcs.errors import ClusterError, Conflict, Forbidden, Invalid, NotFound
-from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import PODS, Condition, Pod
-from mcs.kubernetes.nodes.virtual_nodes import get_kubelet_ip
-from mcs.kubernetes.ownership import is_gated, is_ungated
-from mcs.kubernetes.pods.gate import (
-    build_local_to_remote_patch,
-    build_remote_binding,
-    build_run_remote_patch,
-    omit_virtual_node_toleration,
-)
-from mcs.kubernetes.pods.scale_down import build_deletion_cost_annotation
-from mcs.kubernetes.status import proxy_status, scheduled_condition
 from mcs.names import format_virtual_node_name
 from mcs.runtime.log_fields import get_proxy_log_fields
 from mcs.runtime.optional_writes import may_be_refusal, patch_pod_skipping_refused_keys

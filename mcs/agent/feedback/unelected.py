@@ -11,10 +11,10 @@ from __future__ import annotations
 import contextlib
 from typing import Final
 
+from mcs.admission.not_elected import NOT_ELECTED, explain_not_elected
 from mcs.agent.context import AgentContext
 from mcs.agent.feedback.adoption import ADOPT_AFTER_S, PodAdopter
 from mcs.errors import Conflict, NotFound
-from mcs.kubernetes.admission.not_elected import NOT_ELECTED, explain_not_elected
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.status import scheduled_condition

@@ -31,10 +31,6 @@ from mcs.errors import BadSettings, McsError, Refused, Unavailable
 from mcs.events.observations import Phase
 from mcs.kubernetes.container_ports import get_named_ports, resolve_target_port
 from mcs.kubernetes.kinds import Condition, Pod, ServicePort
-from mcs.kubernetes.objects.gateway_slices import (
-    build_endpoint_slice_spec,
-    list_forwardable_ports,
-)
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.status.reachability import (
@@ -49,6 +45,10 @@ from mcs.kubernetes.status.reachability import (
     service_selector_matches,
 )
 from mcs.names import VIRTUAL_NODE_PREFIX, is_virtual_node_name
+from mcs.networking.gateway_slices import (
+    build_endpoint_slice_spec,
+    list_forwardable_ports,
+)
 from mcs.ports import DuplexConnection
 from mcs.runtime.counters import COUNTERS
 from mcs.runtime.informers.pods import PodEvent

@@ -11,7 +11,7 @@ from mcs.agent.peers.pod_streams import PodStreamRequest, read_error_text
 from mcs.agent.sealed.exchanges import AgentExchanges
 from mcs.errors import Unavailable
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.nodes.port_forward import (
+from mcs.networking.port_forward import (
     PortForwardDecoder,
     build_port_forward_request,
     encode_data_frame,

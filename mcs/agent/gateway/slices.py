@@ -12,7 +12,7 @@ from mcs.agent.context import AgentContext
 from mcs.agent.copies.shared_services import ServiceKey
 from mcs.errors import AlreadyExists, Conflict, NotFound
 from mcs.kubernetes.kinds import Metadata
-from mcs.kubernetes.objects.gateway_slices import (
+from mcs.networking.gateway_slices import (
     ENDPOINT_SLICES,
     GATEWAY_MANAGER,
     MANAGED_BY_LABEL,

@@ -20,7 +20,17 @@ from mcs.agent.context import AgentContext
 from mcs.agent.feedback.feedback import ProxyFeedbackController
 from mcs.agent.local_wait.holds import HoldVerifier
 from mcs.agent.local_wait.scheduler_activity import SchedulerActivityMonitor
-from mcs.decisions.local_wait import (
+from mcs.errors import Conflict, NotFound
+from mcs.events import Decision, Observation
+from mcs.events.decisions import PodDeferred
+from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.kinds import Pod
+from mcs.kubernetes.ownership import PodRole, find_hold, is_gated, is_ungated
+from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
+from mcs.kubernetes.status.delegate_start import find_permanent_refusal
+from mcs.lifecycle import gate
+from mcs.lifecycle.local_wait import (
     UNGATE_AFTER_S,
     CheckAgain,
     EndHold,
@@ -34,18 +44,8 @@ from mcs.decisions.local_wait import (
     is_behind_reservation,
     reconcile_local_wait,
 )
-from mcs.decisions.proxy_reconciler import FinishProxy, ProxyView
-from mcs.errors import Conflict, NotFound
-from mcs.events import Decision, Observation
-from mcs.events.decisions import PodDeferred
-from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.ownership import PodRole, find_hold, is_gated, is_ungated
-from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods import gate
-from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
-from mcs.kubernetes.status.delegate_start import find_permanent_refusal
-from mcs.kubernetes.status.proxy_status import build_terminal_phase_patch
+from mcs.lifecycle.proxy_reconciler import FinishProxy, ProxyView
+from mcs.lifecycle.proxy_status import build_terminal_phase_patch
 from mcs.names import format_virtual_node_name
 from mcs.ports import StoredMessage
 from mcs.projections.placement import Placement

@@ -17,8 +17,8 @@ import logging
 from dataclasses import dataclass
 from typing import Final
 
+from mcs.admission.hold_policy import HOLD_MESSAGE, HOLD_POLICY
 from mcs.errors import Conflict, Forbidden
-from mcs.kubernetes.admission.hold_policy import HOLD_MESSAGE, HOLD_POLICY
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
 from mcs.kubernetes.ownership import find_hold, is_gated

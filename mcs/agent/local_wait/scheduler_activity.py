@@ -12,8 +12,8 @@ import contextlib
 from collections.abc import Callable
 from typing import Final
 
-from mcs.decisions.local_wait import NO_DECISION_S
 from mcs.errors import Unavailable
+from mcs.lifecycle.local_wait import NO_DECISION_S
 from mcs.ports import Clock, EventLog, Stream
 
 POLL_S: Final = NO_DECISION_S / 4

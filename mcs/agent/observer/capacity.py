@@ -17,13 +17,13 @@ from mcs.agent.observer.new_nodes import NewNodeBuffer, PendingPod
 from mcs.agent.observer.pod_columns import PodsObservedEventBuilder
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.usage import NodeRequestTotals
-from mcs.decisions.reason_text import format_pool
 from mcs.events import subjects
 from mcs.events.constraints import Taint
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import NodeGone, NodeObserved, Observation, PodGone, PodObserved
 from mcs.kubernetes.nodes.karpenter_pools import KarpenterPool
 from mcs.kubernetes.nodes.node_pools import sum_scale_up_capacity
+from mcs.lifecycle.reason_text import format_pool
 from mcs.ports import Clock
 from mcs.quantities import Resources
 from mcs.runtime.informers.pods import UnschedulablePod

@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from mcs.agent.observer.usage import NodeRequestTotals
-from mcs.decisions.node_fit import count_replicas, find_node_exclusion
+from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
 from mcs.events.constraints import Constraints
 from mcs.events.observations import NodeObserved
 from mcs.ports import Clock

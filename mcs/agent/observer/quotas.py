@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from mcs.decisions.rejections import QUOTA_EXCEEDED
 from mcs.events import Decision, Observation
 from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.kinds import QUOTAS
+from mcs.lifecycle.rejections import QUOTA_EXCEEDED
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.ports import Clock, Cluster, StoredMessage
 from mcs.projections.placement import Placement

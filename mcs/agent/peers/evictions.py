@@ -12,10 +12,10 @@ from typing import Final
 
 import msgspec
 
+from mcs.admission.eviction_review import EvictionReview, decode_eviction_review
 from mcs.agent.context import AgentContext
 from mcs.errors import Busy, ClusterError, NotFound, Unavailable
 from mcs.events import subjects
-from mcs.kubernetes.admission.eviction_review import EvictionReview, decode_eviction_review
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.kubernetes.pod_phase import get_phase

@@ -15,11 +15,11 @@ from typing import Final
 import msgspec
 
 from mcs.agent.sealed.requests import SealedRequests, request_batch
-from mcs.decisions.user_messages import MAX_MESSAGE
 from mcs.errors import Unavailable
 from mcs.events.observations import KubernetesEvent
 from mcs.kubernetes.ownership import DelegateOwner
 from mcs.kubernetes.status.delegate_events import REASONS_WITH_OUTPUT
+from mcs.lifecycle.user_messages import MAX_MESSAGE
 from mcs.ports import Clock
 from mcs.projections.placement import Placement
 from mcs.runtime.workqueue import WorkQueue

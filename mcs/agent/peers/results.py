@@ -17,7 +17,6 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.agent.sealed.requests import request_batch
-from mcs.decisions.proxy_reconciler import WorkflowResultsState
 from mcs.errors import AlreadyExists, ClusterError, Invalid, NotFound, Unavailable
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
@@ -31,6 +30,7 @@ from mcs.kubernetes.objects.task_results import (
     has_same_owner,
 )
 from mcs.kubernetes.ownership import find_delegate_owner
+from mcs.lifecycle.proxy_reconciler import WorkflowResultsState
 from mcs.projections.placement import Placement
 from mcs.runtime.log_fields import get_proxy_log_fields
 from mcs.runtime.pod_writes import get_pod_key

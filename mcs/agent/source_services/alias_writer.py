@@ -13,7 +13,8 @@ from mcs.deployment.workloads import build_app_labels
 from mcs.errors import AlreadyExists, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import SERVICES, Service
-from mcs.kubernetes.objects.alias_services import (
+from mcs.names import ALIAS_PORTS, RELAY_APP
+from mcs.networking.alias_services import (
     RELAY_SELECTOR_LABELS,
     AliasService,
     build_alias_manifest,
@@ -23,13 +24,12 @@ from mcs.kubernetes.objects.alias_services import (
     may_reuse_cluster_ip,
     parse_alias_service,
 )
-from mcs.kubernetes.objects.gateway_slices import SERVICE_NAME_LABEL
-from mcs.kubernetes.objects.open_services import (
+from mcs.networking.gateway_slices import SERVICE_NAME_LABEL
+from mcs.networking.open_services import (
     API_SERVER,
     BackendSlice,
     OpenService,
 )
-from mcs.names import ALIAS_PORTS, RELAY_APP
 
 # The time that nodes get to route a new alias Service after its endpoints have appeared. By
 # default, kube-proxy updates its rules at most once per second. A connection that starts before the

@@ -16,7 +16,9 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.kubernetes.kinds import Object, Pod
-from mcs.kubernetes.objects.open_services import (
+from mcs.kubernetes.objects.shared_services import HEADLESS
+from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
+from mcs.networking.open_services import (
     API_SERVER,
     EXTERNAL_NAME,
     OpenService,
@@ -24,8 +26,6 @@ from mcs.kubernetes.objects.open_services import (
     ServiceName,
     list_client_ports,
 )
-from mcs.kubernetes.objects.shared_services import HEADLESS
-from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
 from mcs.projections.ledger import Ledger
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.runtime.informers.open_services import OpenServiceInformer

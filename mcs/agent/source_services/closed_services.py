@@ -24,15 +24,15 @@ from mcs.kubernetes.consent import (
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import CONFIG_MAPS, NAMESPACES, SERVICES, Service
 from mcs.kubernetes.objects.dependencies import CONFIG_MAP, list_pod_dependencies
-from mcs.kubernetes.objects.open_services import is_covered_by_namespace_label
-from mcs.kubernetes.pods.service_references import (
+from mcs.kubernetes.status.reachability import is_target_network_joined, service_selector_matches
+from mcs.names import NAMESPACE_ENABLED, TARGET_LABELS
+from mcs.networking.open_services import is_covered_by_namespace_label
+from mcs.networking.service_references import (
     ServiceReference,
     find_service_references,
     join_config_map,
     join_settings,
 )
-from mcs.kubernetes.status.reachability import is_target_network_joined, service_selector_matches
-from mcs.names import NAMESPACE_ENABLED, TARGET_LABELS
 from mcs.ports import Cluster, StoredMessage
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Placement

@@ -39,11 +39,11 @@ from mcs.agent.source_services.plan import (
 from mcs.errors import NoAnswer, NotFound, Unavailable
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import SERVICES, Pod, Service
-from mcs.kubernetes.objects.alias_services import make_alias_name
 from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME
-from mcs.kubernetes.objects.open_services import BACKEND_SLICES, OpenService, ServiceName
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.source_services import (
+from mcs.networking.alias_services import make_alias_name
+from mcs.networking.open_services import BACKEND_SLICES, OpenService, ServiceName
+from mcs.networking.source_services import (
     EnvSource,
     ServiceClient,
     add_host_aliases,

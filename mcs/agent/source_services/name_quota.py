@@ -18,9 +18,9 @@ from mcs.agent.copies.messages import map_concurrently
 from mcs.errors import BadQuantity, NotFound
 from mcs.kubernetes.json_data import get_dict
 from mcs.kubernetes.kinds import PODS, QUOTAS, Pod, QuotaOrLimitRange, Service
-from mcs.kubernetes.objects.alias_services import find_source_of_name_service, make_alias_name
-from mcs.kubernetes.objects.open_services import ServiceName
-from mcs.kubernetes.pods.source_services import ServiceClient, list_mentioned_names
+from mcs.networking.alias_services import find_source_of_name_service, make_alias_name
+from mcs.networking.open_services import ServiceName
+from mcs.networking.source_services import ServiceClient, list_mentioned_names
 from mcs.quantities import parse
 from mcs.runtime.informers.informer import Informer
 

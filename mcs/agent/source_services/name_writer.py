@@ -15,25 +15,25 @@ from mcs.errors import AlreadyExists, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.drift import contains
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import SERVICES, Object, Service, ServiceSpec
-from mcs.kubernetes.objects.alias_services import (
-    NAME_SLICE_MANAGER,
-    build_name_slice_manifest,
-    find_source_of_name_service,
-    make_name_slice_name,
-)
-from mcs.kubernetes.objects.gateway_slices import MANAGED_BY_LABEL, SERVICE_NAME_LABEL
-from mcs.kubernetes.objects.open_services import (
-    BACKEND_SLICES,
-    EXTERNAL_NAME,
-    BackendEndpoint,
-    BackendSlice,
-    ServiceName,
-)
 from mcs.kubernetes.objects.shared_services import (
     HEADLESS,
     build_service_copy,
     find_source_of_service_copy,
     is_reserved_service_name,
+)
+from mcs.networking.alias_services import (
+    NAME_SLICE_MANAGER,
+    build_name_slice_manifest,
+    find_source_of_name_service,
+    make_name_slice_name,
+)
+from mcs.networking.gateway_slices import MANAGED_BY_LABEL, SERVICE_NAME_LABEL
+from mcs.networking.open_services import (
+    BACKEND_SLICES,
+    EXTERNAL_NAME,
+    BackendEndpoint,
+    BackendSlice,
+    ServiceName,
 )
 
 

@@ -6,14 +6,14 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
 from mcs.agent.source_services.name_writer import DnsRecord
-from mcs.kubernetes.objects.alias_services import AliasService, make_alias_name
-from mcs.kubernetes.objects.open_services import (
+from mcs.networking.alias_services import AliasService, make_alias_name
+from mcs.networking.open_services import (
     BackendConditions,
     BackendEndpoint,
     OpenService,
     ServiceName,
 )
-from mcs.kubernetes.pods.source_services import ServiceClient, rank_services
+from mcs.networking.source_services import ServiceClient, rank_services
 
 # Each alias Service takes a cluster IP of the target, and each of its ports takes a relay port.
 MAX_ALIASES_PER_SOURCE: Final = 256

@@ -2,7 +2,7 @@
 
 A stand-in is created when its proxy is bound, and is deleted when the proxy has ended. It outlives
 the Service that caused it, and it keeps running while the proxy terminates, so that open
-connections can drain. See `mcs.kubernetes.pods.stand_ins`.
+connections can drain. See `mcs.networking.stand_ins`.
 """
 
 from __future__ import annotations
@@ -23,7 +23,16 @@ from mcs.kubernetes.container_ports import list_declared_tcp_ports, uses_host_ne
 from mcs.kubernetes.kinds import PODS, Condition, Pod
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.stand_ins import (
+from mcs.kubernetes.status.reachability import (
+    build_starting_stand_in_condition,
+    build_unreachable_condition,
+    find_routing_problem,
+    has_only_unforwarded_protocols,
+    is_long_running,
+    is_target_network_joined,
+)
+from mcs.names import VIRTUAL_NODE_PREFIX, format_stand_in_namespace, is_virtual_node_name
+from mcs.networking.stand_ins import (
     READINESS_PORT,
     StandIn,
     StandInRoute,
@@ -35,15 +44,6 @@ from mcs.kubernetes.pods.stand_ins import (
     list_target_ports,
     parse_stand_in_choice,
 )
-from mcs.kubernetes.status.reachability import (
-    build_starting_stand_in_condition,
-    build_unreachable_condition,
-    find_routing_problem,
-    has_only_unforwarded_protocols,
-    is_long_running,
-    is_target_network_joined,
-)
-from mcs.names import VIRTUAL_NODE_PREFIX, format_stand_in_namespace, is_virtual_node_name
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.services import CachedService, ServiceInformer
 from mcs.runtime.informers.stand_ins import StandInInformer

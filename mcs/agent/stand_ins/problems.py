@@ -8,7 +8,7 @@ from typing import Final
 
 from mcs.errors import ClusterError, Unavailable
 from mcs.kubernetes.kinds import PODS
-from mcs.kubernetes.pods.stand_ins import STAND_IN_CONTAINER, StandIn
+from mcs.networking.stand_ins import STAND_IN_CONTAINER, StandIn
 from mcs.ports import Cluster, HttpRequest
 from mcs.stand_in import PROBLEM_PREFIX
 

@@ -8,9 +8,9 @@ from typing import Final
 
 import msgspec
 
+from mcs.admission.implied_election import NAMESPACE_SCOPES, choose_child_annotations
+from mcs.admission.review_response import decode_review_request
 from mcs.errors import ClusterError, NotFound
-from mcs.kubernetes.admission.implied_election import NAMESPACE_SCOPES, choose_child_annotations
-from mcs.kubernetes.admission.review_response import decode_review_request
 from mcs.kubernetes.json_data import get_dict
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata
 from mcs.kubernetes.pods.inferred_groups import find_owning_pod

@@ -11,8 +11,8 @@ from typing import Final
 
 import msgspec
 
+from mcs.admission.review_response import decode_review_request
 from mcs.errors import ClusterError
-from mcs.kubernetes.admission.review_response import decode_review_request
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import LIMIT_RANGES, SERVICE_ACCOUNTS
 from mcs.kubernetes.objects.dependencies import DEFAULT_ACCOUNT

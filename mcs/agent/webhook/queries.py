@@ -1,7 +1,7 @@
 """The webhook that answers PlacementQueries by forwarding them to the query server.
 
 The API server calls this webhook only for users who may list the pods that a query is about (see
-`mcs.kubernetes.admission.placement_queries`). The secret path of the webhook proves that a request
+`mcs.admission.placement_queries`). The secret path of the webhook proves that a request
 comes from the API server.
 """
 
@@ -13,9 +13,9 @@ from typing import Final
 
 import msgspec
 
+from mcs.admission.placement_queries import PlacementQuerySpec, PlacementQueryStatus
+from mcs.admission.review_response import decode_review_request, encode_review_response
 from mcs.errors import BadName, BadSettings, Busy, ClusterError, NotFound, Unavailable
-from mcs.kubernetes.admission.placement_queries import PlacementQuerySpec, PlacementQueryStatus
-from mcs.kubernetes.admission.review_response import decode_review_request, encode_review_response
 from mcs.kubernetes.kinds import NAMESPACES
 from mcs.names import is_namespace_name
 from mcs.ports import Clock, Cluster, RequestReplyClient

@@ -12,8 +12,7 @@ import uuid
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
-from mcs.kubernetes.admission.registration import (
+from mcs.admission.registration import (
     AKS_OPT_OUT_ANNOTATION,
     SECRET_PATHS_ANNOTATION,
     WEBHOOK,
@@ -26,6 +25,7 @@ from mcs.kubernetes.admission.registration import (
     list_exposed_webhook_paths,
     list_registered_webhook_paths,
 )
+from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
 from mcs.kubernetes.drift import build_drift_patch
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import WEBHOOKS

@@ -6,8 +6,8 @@ import logging
 
 import msgspec
 
+from mcs.admission.review_response import decode_review_request
 from mcs.errors import ClusterError
-from mcs.kubernetes.admission.review_response import decode_review_request
 from mcs.kubernetes.kinds import RUNTIME_CLASSES
 from mcs.kubernetes.objects.runtime_classes import encode_class_labels
 from mcs.names import is_object_name

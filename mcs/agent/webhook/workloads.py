@@ -8,6 +8,13 @@ from typing import Final
 
 import msgspec
 
+from mcs.admission.review_response import decode_review_request
+from mcs.admission.stateful_sets import decode_stateful_set, list_stateful_set_warnings
+from mcs.admission.workload_review import (
+    WorkloadReview,
+    decode_workload_review,
+    list_service_warnings,
+)
 from mcs.agent.source_services.closed_services import (
     MAX_WARNINGS,
     ClosedServiceFinder,
@@ -15,13 +22,6 @@ from mcs.agent.source_services.closed_services import (
     selects_any,
 )
 from mcs.errors import ClusterError
-from mcs.kubernetes.admission.review_response import decode_review_request
-from mcs.kubernetes.admission.stateful_sets import decode_stateful_set, list_stateful_set_warnings
-from mcs.kubernetes.admission.workload_review import (
-    WorkloadReview,
-    decode_workload_review,
-    list_service_warnings,
-)
 from mcs.kubernetes.json_data import get_dict
 from mcs.kubernetes.kinds import SERVICES
 from mcs.kubernetes.status.reachability import is_target_network_joined

@@ -15,7 +15,7 @@ from typing import Final
 
 from mcs.errors import BadSettings
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.manifest_reader import ManifestReader, describe_kustomization
+from mcs.planning.workloads.manifest_reader import ManifestReader, describe_kustomization
 
 MAX_FILES: Final = 10_000
 _EXTENSIONS: Final = (".json", ".yaml", ".yml")

@@ -15,8 +15,8 @@ import numpy as np
 from mcs.accelerators import list_accelerators
 from mcs.decisions.capacity.kernel import Matrix
 from mcs.decisions.capacity.node_columns import CapacityColumns
+from mcs.decisions.capacity.node_fit import MAX_REPLICAS
 from mcs.decisions.capacity.shapes import PodShapeCapacity
-from mcs.decisions.node_fit import MAX_REPLICAS
 from mcs.projections.inventory import Inventory
 from mcs.projections.node_usage import Column
 from mcs.projections.nodes import NodeState

@@ -24,7 +24,7 @@ from zlib import crc32
 import numpy as np
 import numpy.typing as npt
 
-from mcs.decisions.node_fit import MAX_REPLICAS
+from mcs.decisions.capacity.node_fit import MAX_REPLICAS
 from mcs.decisions.policies.best_fit import compute_best_fit_scores, decode_free_accelerators
 from mcs.decisions.policies.most_replicas import MostReplicas
 from mcs.decisions.policies.sums import ReplicaScoreFormula

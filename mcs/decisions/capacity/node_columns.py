@@ -14,7 +14,7 @@ import numpy as np
 
 from mcs.decisions.capacity.kernel import RANK_BITS, Matrix
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, NodeKindRegistry
-from mcs.decisions.node_fit import DEFAULT_PODS
+from mcs.decisions.capacity.node_fit import DEFAULT_PODS
 from mcs.events.constraints import Constraints, Toleration
 from mcs.projections.node_usage import Column, NodeUsageTable, Rows, wrap_int64
 from mcs.projections.nodes import NodeState, NodeTable

@@ -14,7 +14,7 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from mcs.decisions.node_fit import find_node_exclusion
+from mcs.decisions.capacity.node_fit import find_node_exclusion
 from mcs.decisions.policies.cheapest import DEAREST
 from mcs.errors import BadQuantity
 from mcs.events.constraints import HOSTNAME_LABEL, Constraints, NodeSelectorTerm, Taint

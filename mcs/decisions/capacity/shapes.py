@@ -20,7 +20,7 @@ from mcs.decisions.capacity.kernel import (
 )
 from mcs.decisions.capacity.node_columns import CapacityColumns
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter
-from mcs.decisions.node_fit import MAX_REPLICAS
+from mcs.decisions.capacity.node_fit import MAX_REPLICAS
 from mcs.decisions.policies.sums import ReplicaScoreFormula
 from mcs.events.decisions import Excluded, Exclusion, Fits, Insufficient, Verdict
 from mcs.projections.node_usage import Column

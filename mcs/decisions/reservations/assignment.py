@@ -9,9 +9,9 @@ import numpy as np
 
 from mcs.decisions.capacity.drained import add_pod_slot
 from mcs.decisions.capacity.kernel import Matrix
-from mcs.decisions.capacity.reserved import MAX_NODE_NAME_LENGTH
-from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
 from mcs.decisions.capacity.shapes import PassFlags, PodShapeCapacity
+from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.decisions.evaluation.reserved import MAX_NODE_NAME_LENGTH
 from mcs.events.decisions import ReservedNode
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.node_usage import Column

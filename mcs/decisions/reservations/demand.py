@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
 from mcs.decisions.capacity.shapes import PodShapeCapacity
+from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.state import State
 

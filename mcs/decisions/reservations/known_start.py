@@ -11,8 +11,8 @@ from collections import defaultdict
 from collections.abc import Sequence
 
 from mcs.decisions.capacity.drained import add_pod_slot
-from mcs.decisions.capacity.reserved import get_reservation_time_s, get_tick_s
-from mcs.decisions.capacity.selection import ClusterSelector
+from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.reserved import get_reservation_time_s, get_tick_s
 from mcs.decisions.reservations.node_plan import compute_lack
 from mcs.events.decisions import ReservedNode
 from mcs.projections.run_history import get_start_time

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
-from mcs.decisions.capacity.selection import ClusterSelector
-from mcs.decisions.node_fit import DEFAULT_PODS
+from mcs.decisions.capacity.node_fit import DEFAULT_PODS
+from mcs.decisions.evaluation.evaluator import ClusterSelector
 from mcs.decisions.reservations.assignment import NodeId
 from mcs.events.decisions import ReservedNode
 from mcs.projections.state import State

@@ -15,8 +15,8 @@ from typing import Final
 import msgspec
 
 from mcs.decisions.capacity.drained import add_pod_slot
-from mcs.decisions.capacity.reserved import get_reservation_time_s, get_tick_s
-from mcs.decisions.capacity.selection import ClusterSelector
+from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.reserved import get_reservation_time_s, get_tick_s
 from mcs.decisions.reservations.assignment import ClusterAssignment, NodeId
 from mcs.decisions.reservations.demand import Demand, DemandFit
 from mcs.decisions.reservations.node_plan import NodePlan, evaluate_nodes, sum_requests

@@ -28,15 +28,15 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.capacity.reserved import HeldReservation, get_reservation_time_s
-from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
+from mcs.decisions.capacity.scale_up import was_created_by
+from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.decisions.evaluation.reserved import HeldReservation, get_reservation_time_s
 from mcs.decisions.reservations.assignment import NodeId
 from mcs.decisions.reservations.demand import Demand
 from mcs.decisions.reservations.known_start import compute_known_start_s
 from mcs.decisions.reservations.node_plan import NodePlan
 from mcs.decisions.reservations.node_search import NodeSearch, count_reservable_nodes
 from mcs.decisions.reservations.releases import build_nodes_released
-from mcs.decisions.scale_up import was_created_by
 from mcs.events.decisions import NodesReleased, NodesReserved, ReleaseCause
 from mcs.events.frames import SCHEMA_WITH_STABLE_PAUSES
 from mcs.projections.equivalence import EquivalenceClass, QueueOrder

@@ -6,8 +6,8 @@ emptied nodes are the target's first choice for any pod, so other delegates must
 
 from __future__ import annotations
 
-from mcs.decisions.capacity.reserved import list_booked_nodes
 from mcs.decisions.cycle_budget import CycleBudget
+from mcs.decisions.evaluation.reserved import list_booked_nodes
 from mcs.events.decisions import NodesReleased, NodesReserved, ReleaseCause
 from mcs.projections.proxy import PLACED
 from mcs.projections.state import State

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from mcs.decisions.namespace_rules import check_namespace_on_demand
+from mcs.decisions.constraints.namespace_rules import check_namespace_on_demand
 from mcs.install.checks.agent import (
     NEEDS_HEARTBEAT,
     NEEDS_INSTALLATION,

@@ -9,9 +9,9 @@ import msgspec
 
 from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.kubernetes.kinds import Kind, Metadata, Object
-from mcs.kubernetes.objects.cilium_policies import NETWORK_PLUGIN_ANNOTATION
 from mcs.kubernetes.platforms import Platform
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
+from mcs.networking.cilium_policies import NETWORK_PLUGIN_ANNOTATION
 
 
 class UntypedObject(Object, frozen=True, kw_only=True):

@@ -13,8 +13,8 @@ from mcs.install.checks.platform_facts import PlatformFacts
 from mcs.kubernetes.consent import list_targets_of_accounts
 from mcs.kubernetes.kinds import Object
 from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT
-from mcs.kubernetes.objects.network_policies import select_isolating_policies
 from mcs.kubernetes.platforms import Platform
+from mcs.networking.network_policies import select_isolating_policies
 from mcs.settings import RELAY, SOURCE, TARGET
 
 _TOPOLOGY_ANNOTATIONS: Final = (

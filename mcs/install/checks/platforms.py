@@ -14,7 +14,7 @@ from mcs.install.checks.agent import NEEDS_INSTALLATION
 from mcs.install.checks.check import HealthCheckDefinition, HealthProblem, format_short_list
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.platform_facts import PlatformFacts
-from mcs.kubernetes.objects.cilium_policies import NETWORK_PLUGIN_ANNOTATION
+from mcs.networking.cilium_policies import NETWORK_PLUGIN_ANNOTATION
 from mcs.settings import RELAY, SOURCE, TARGET
 
 

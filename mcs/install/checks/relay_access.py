@@ -18,13 +18,13 @@ from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.platform_facts import PlatformFacts
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NETWORK_POLICIES
-from mcs.kubernetes.objects.network_policies import (
+from mcs.names import ALIAS_PORTS, RELAY_APP
+from mcs.networking.network_policies import (
     IngressClient,
     is_egress_allowed,
     is_ingress_allowed,
     select_isolating_policies,
 )
-from mcs.names import ALIAS_PORTS, RELAY_APP
 from mcs.settings import RELAY, TARGET
 
 _EFFECTS: Final = {

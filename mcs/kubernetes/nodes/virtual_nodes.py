@@ -75,7 +75,7 @@ def build_node_manifest(
     """Build the manifest of a new virtual node. `build_node_status_patch` then sets its status.
 
     Pass `cluster_labels` only if the target is the source cluster itself. The node then records
-    these labels for `mcs.kubernetes.admission.fallback_policy`.
+    these labels for `mcs.admission.fallback_policy`.
     """
     return {
         "apiVersion": "v1",

@@ -1,7 +1,7 @@
 """The TenancyPolicy of a target, and the namespaces that mcs creates from its templates.
 
 A cluster has at most one TenancyPolicy. `mcs.deployment.tenancy` defines its schema, and
-`mcs.kubernetes.admission.namespace_policies` holds the agent to it.
+`mcs.admission.namespace_policies` holds the agent to it.
 """
 
 from __future__ import annotations

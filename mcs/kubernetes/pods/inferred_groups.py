@@ -1,7 +1,7 @@
 """Inference of a pod's group from the labels that well-known controllers set.
 
 The pods of such a workload connect to each other by pod IP address, so they belong in one cluster.
-`mcs.decisions.inferred_placement` describes how they are placed.
+`mcs.decisions.groups.inferred_placement` describes how they are placed.
 
 Sources: `labelPod` and `configureSubmitterContainer` in KubeRay; `labelAndAnnotateObject` in
 JobSet, which Kubeflow Trainer uses too; pkg/webhooks/pod_webhook.go in LeaderWorkerSet;

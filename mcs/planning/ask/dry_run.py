@@ -14,17 +14,15 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
+from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
+from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.decisions.cycle import warm_up_caches
-from mcs.decisions.gang_placement import choose_group_cluster
-from mcs.decisions.gang_scheduling import GangOutcome, list_active_placements
-from mcs.decisions.node_fit import count_replicas, find_node_exclusion
-from mcs.decisions.pod_decisions import build_pod_placed
-from mcs.decisions.runtime_classes import resolve_runtime_class
+from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.decisions.groups.gang_placement import choose_group_cluster
+from mcs.decisions.groups.gang_scheduling import GangOutcome, list_active_placements
+from mcs.decisions.placement.pod_decisions import build_pod_placed
 from mcs.events import subjects
 from mcs.events.decisions import Excluded, Exclusion, Insufficient, PodPlaced
-from mcs.kubernetes.workloads.rules import check_pod_count
-from mcs.kubernetes.workloads.templates import PodTemplate
 from mcs.names import get_pool_of_prospective_node
 from mcs.planning.ask.empty_federation import EmptyFederation, PermanentObstacles, assume_healthy
 from mcs.planning.ask.new_pods import NewPods, PredictedStart, admit_pods
@@ -37,6 +35,8 @@ from mcs.planning.ask.volume_rules import check_volume_rules
 from mcs.planning.engine import decide_until_stable, fold_simulated_observations
 from mcs.planning.forecast import forecast_if_federation_is_small
 from mcs.planning.target_scheduler import TargetScheduler, TargetSchedulerModel
+from mcs.planning.workloads.rules import check_pod_count
+from mcs.planning.workloads.templates import PodTemplate
 from mcs.projections.group_runs import SETTLE_MS, merge_incomplete_runs
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State

@@ -12,14 +12,14 @@ from typing import Final, NamedTuple
 import msgspec
 
 from mcs.accelerators import is_accelerator
-from mcs.decisions.capacity.selection import ClusterSelector
-from mcs.decisions.gang_capacity import FreeGangCapacity
-from mcs.decisions.gang_scheduling import book_members
-from mcs.decisions.node_fit import count_replicas, find_node_exclusion
-from mcs.decisions.reason_text import format_verdict
-from mcs.decisions.runtime_classes import resolve_runtime_class
+from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
+from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
+from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.groups.gang_capacity import FreeGangCapacity
+from mcs.decisions.groups.gang_scheduling import book_members
 from mcs.events.decisions import Excluded, Exclusion, GroupTooLarge, Insufficient, Verdict
 from mcs.events.observations import NodeObserved
+from mcs.lifecycle.reason_text import format_verdict
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey
 from mcs.projections.nodes import NodeState
 from mcs.projections.prospective_nodes import MAX_NODES, build_prospective_node

@@ -13,16 +13,16 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from mcs.decisions.node_fit import count_replicas, find_node_exclusion
+from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
 from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement, Toleration
 from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL, needs_cluster_labels
 from mcs.kubernetes.objects.dependencies import CLAIM, CLAIM_TEMPLATE, PRIORITY_CLASS, RUNTIME_CLASS
 from mcs.kubernetes.pods.source_features import describe_required_features
-from mcs.kubernetes.workloads.templates import PodTemplate
 from mcs.names import DEFAULT_DOMAIN, SCHEDULER_NAME
 from mcs.planning.ask.empty_federation import assume_healthy
 from mcs.planning.ask.source_cluster import SourceCluster, infer_keys
+from mcs.planning.workloads.templates import PodTemplate
 from mcs.projections.state import State
 from mcs.quantities import Resources
 from mcs.text.amounts import format_iso_time

@@ -14,7 +14,7 @@ from typing import Final, cast
 
 import msgspec
 
-from mcs.decisions.node_fit import count_replicas, find_node_exclusion
+from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
 from mcs.events.constraints import HOSTNAME_LABEL, Constraints, Toleration
 from mcs.kubernetes.json_data import get_dict
 from mcs.kubernetes.pods.topology_rules import DeclaredTerm, list_declared_terms

@@ -11,9 +11,9 @@ from rich.console import Group, RenderableType
 from rich.padding import Padding
 from rich.text import Text
 
-from mcs.decisions.reason_text import NO_FORECAST, format_forecast, format_group_verdict
-from mcs.kubernetes.workloads.templates import PodTemplate
+from mcs.lifecycle.reason_text import NO_FORECAST, format_forecast, format_group_verdict
 from mcs.planning.ask.results import AskResult, DryRunAnswer, DryRunResult, find_worst_answer
+from mcs.planning.workloads.templates import PodTemplate
 from mcs.quantities import render
 from mcs.text.amounts import format_amount, format_amounts
 from mcs.text.rich_text import to_rich_text

@@ -10,8 +10,8 @@ import msgspec
 
 from mcs.events.decisions import GroupVerdict
 from mcs.events.forecasts import Forecast
-from mcs.kubernetes.workloads.discovery import ObjectNote, SkippedObject
-from mcs.kubernetes.workloads.templates import PodTemplate
+from mcs.planning.workloads.discovery import ObjectNote, SkippedObject
+from mcs.planning.workloads.templates import PodTemplate
 from mcs.quantities import Resources
 from mcs.text.cluster_verdicts import ClusterVerdict
 

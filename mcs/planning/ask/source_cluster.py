@@ -8,18 +8,18 @@ from typing import Any, Final
 
 import msgspec
 
+from mcs.admission.hints import find_annotation_warnings, locate_pod_annotations
+from mcs.admission.implied_election import (
+    ELECT_ALL,
+    ELECT_JOBS,
+    choose_namespace_annotations,
+)
+from mcs.admission.not_elected import has_elect_annotation
 from mcs.errors import BadManifest, BadSettings
 from mcs.events.constraints import Dependency
 from mcs.events.frames import SCHEMA_WITH_RESERVATIONS
 from mcs.events.object_values import find_default_class_name, parse_elect_scope
 from mcs.events.observations import ObjectObserved
-from mcs.kubernetes.admission.hints import find_annotation_warnings, locate_pod_annotations
-from mcs.kubernetes.admission.implied_election import (
-    ELECT_ALL,
-    ELECT_JOBS,
-    choose_namespace_annotations,
-)
-from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import LIMIT_RANGES, NAMESPACES, QUOTAS, ROLES, Kind
 from mcs.kubernetes.objects.dependencies import (
@@ -32,10 +32,10 @@ from mcs.kubernetes.objects.dependencies import (
     SERVICE_ACCOUNT,
 )
 from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS, observe_referenced_object
-from mcs.kubernetes.workloads.manifest_objects import ManifestObject
-from mcs.kubernetes.workloads.rules import ManifestIndex
-from mcs.kubernetes.workloads.templates import PodTemplate
 from mcs.names import DEFAULT_DOMAIN, NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
+from mcs.planning.workloads.manifest_objects import ManifestObject
+from mcs.planning.workloads.rules import ManifestIndex
+from mcs.planning.workloads.templates import PodTemplate
 from mcs.projections.objects import NAMESPACE
 from mcs.projections.state import State
 

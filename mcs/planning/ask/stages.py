@@ -8,10 +8,10 @@ from itertools import count
 from typing import Final
 
 from mcs.errors import BadManifest
-from mcs.kubernetes.workloads.templates import PodTemplate
 from mcs.planning.ask.dry_run import MAX_SUGGESTIONS, dry_run_pods
 from mcs.planning.ask.results import DryRunResult
 from mcs.planning.ask.source_cluster import SourceCluster
+from mcs.planning.workloads.templates import PodTemplate
 from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State
 

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
+from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
 from mcs.events.decisions import Insufficient
 from mcs.planning.ask.new_pods import NewPods
 from mcs.projections.proxy import Proxy

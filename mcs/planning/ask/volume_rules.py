@@ -12,10 +12,10 @@ from collections import defaultdict
 from collections.abc import Sequence
 
 from mcs.kubernetes.objects.dependencies import CLAIM
-from mcs.kubernetes.workloads.manifest_objects import ManifestObject
-from mcs.kubernetes.workloads.rules import ManifestIndex
-from mcs.kubernetes.workloads.tekton_pods import is_affinity_assistant
 from mcs.planning.ask.new_pods import NewPods, PredictedStart
+from mcs.planning.workloads.manifest_objects import ManifestObject
+from mcs.planning.workloads.rules import ManifestIndex
+from mcs.planning.workloads.tekton_pods import is_affinity_assistant
 
 
 def check_volume_rules(objects: ManifestIndex, templates: Sequence[NewPods]) -> None:

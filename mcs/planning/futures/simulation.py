@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 
 from mcs.decisions.cycle_budget import CycleBudget
-from mcs.decisions.placement import PlacementCycle
+from mcs.decisions.placement.placement_cycle import PlacementCycle
 from mcs.decisions.reservations.releases import release_finished_reservations
 from mcs.events import subjects
 from mcs.events.decisions import Decision, PodPlaced

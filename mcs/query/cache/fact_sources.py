@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from typing import Final, NamedTuple
 
-from mcs.decisions.verdict_basis import Fact
+from mcs.decisions.placement.verdict_basis import Fact
 from mcs.events import subjects
 from mcs.events.decisions import ClusterLost, ClusterRecovered, Decision, PodPlaced
 from mcs.events.observations import (

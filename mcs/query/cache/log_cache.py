@@ -16,7 +16,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.verdict_basis import Fact
+from mcs.decisions.placement.verdict_basis import Fact
 from mcs.errors import LogLost, NewerFormat, Unavailable
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.points_in_time import ResolvedPointInTime

@@ -13,7 +13,7 @@ from zlib import crc32
 
 import numpy as np
 
-from mcs.decisions.verdict_basis import Fact
+from mcs.decisions.placement.verdict_basis import Fact
 from mcs.events import Decision, DecisionFrame, Observation, ObservationFrame
 from mcs.events.decisions import (
     ClusterLost,

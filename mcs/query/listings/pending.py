@@ -10,8 +10,8 @@ from enum import IntEnum
 from typing import Final, NamedTuple, assert_never
 from weakref import WeakKeyDictionary
 
-from mcs.decisions.reason_text import NO_CLUSTER, format_group_verdict, format_reason
 from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
+from mcs.lifecycle.reason_text import NO_CLUSTER, format_group_verdict, format_reason
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import Resources, sum_amounts

@@ -8,8 +8,8 @@ from typing import TypeVar
 import msgspec
 
 from mcs.errors import BadSettings
-from mcs.kubernetes.workloads.discovery import find_workloads
 from mcs.planning.ask.report import AskReport
+from mcs.planning.workloads.discovery import find_workloads
 from mcs.query.listings.pods import PodFilter
 from mcs.query.pods.references import PodOrWorkload
 from mcs.query.scoped.manifests import pack_manifest

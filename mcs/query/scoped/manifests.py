@@ -10,9 +10,9 @@ import msgspec
 
 from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.workloads.discovery import ManifestContents
-from mcs.kubernetes.workloads.documents import parse_objects
-from mcs.kubernetes.workloads.manifest_objects import ManifestObject
+from mcs.planning.workloads.discovery import ManifestContents
+from mcs.planning.workloads.documents import parse_objects
+from mcs.planning.workloads.manifest_objects import ManifestObject
 from mcs.query.scoped.messages import MAX_MANIFEST_BYTES, decode_compressed_json
 from mcs.runtime.control.queries import MAX_BODY_BYTES
 

@@ -16,8 +16,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from mcs.decisions.capacity.selection import ClusterSelector
-from mcs.decisions.gang_scheduling import GangOutcome
+from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.groups.gang_scheduling import GangOutcome
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.decisions import GroupTooLarge, Policy, Verdict
 from mcs.events.forecasts import Forecast

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from mcs.decisions.node_fit import DEFAULT_PODS
-from mcs.decisions.scale_up import get_log_time_unix_s
+from mcs.decisions.capacity.node_fit import DEFAULT_PODS
+from mcs.decisions.capacity.scale_up import get_log_time_unix_s
 from mcs.events.decisions import NodesReserved, ReservedNode
 from mcs.projections.placement import Placement
 from mcs.projections.state import State

@@ -10,7 +10,7 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
-from mcs.decisions.reason_text import format_forecast
+from mcs.lifecycle.reason_text import format_forecast
 from mcs.ports import Stream
 from mcs.query.status.cluster_table import format_detailed_cluster_table
 from mcs.query.status.log_size import LogSize

@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.reason_text import format_verdict
+from mcs.lifecycle.reason_text import format_verdict
 from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from mcs.decisions.local_wait import is_lasting_exclusion
-from mcs.decisions.node_fit import fits_empty_node
-from mcs.decisions.runtime_classes import resolve_runtime_class
+from mcs.decisions.capacity.node_fit import fits_empty_node
+from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.events.decisions import Excluded, Exclusion, Fits, Insufficient, Verdict
+from mcs.lifecycle.local_wait import is_lasting_exclusion
 from mcs.planning.ask.empty_federation import assume_healthy
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State

@@ -12,9 +12,9 @@ from typing import Final
 import msgspec
 from rich.console import Group, RenderableType
 
-from mcs.decisions.capacity.selection import ClusterSelector
-from mcs.decisions.node_fit import count_replicas, find_node_exclusion, fits_empty_node
-from mcs.decisions.runtime_classes import resolve_runtime_class
+from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion, fits_empty_node
+from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
+from mcs.decisions.evaluation.evaluator import ClusterSelector
 from mcs.events.decisions import Excluded, Verdict
 from mcs.projections.placement import Placement
 from mcs.projections.proxy import Proxy

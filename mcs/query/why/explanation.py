@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from mcs.decisions.verdict_basis import FactsBehindVerdict
+from mcs.decisions.placement.verdict_basis import FactsBehindVerdict
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.events.forecasts import Forecast
 from mcs.events.frames import DecisionFrame

@@ -10,9 +10,9 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from mcs.decisions.node_fit import count_replicas, find_node_exclusion
-from mcs.decisions.runtime_classes import resolve_runtime_class
-from mcs.decisions.scale_up import may_scale_up
+from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
+from mcs.decisions.capacity.scale_up import may_scale_up
+from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.events.decisions import (
     Excluded,
     Exclusion,

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 
 import msgspec
 
-from mcs.decisions.reason_text import NO_FORECAST, format_forecast
-from mcs.decisions.user_messages import format_delegate_blocker
 from mcs.events.decisions import PodPlaced
 from mcs.events.forecasts import Forecast
 from mcs.events.observations import DelegateObserved, ProxyObserved
 from mcs.kubernetes.pods.source_features import describe_required_features
+from mcs.lifecycle.reason_text import NO_FORECAST, format_forecast
+from mcs.lifecycle.user_messages import format_delegate_blocker
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.query.listings.pods import PodRow, PodStatus, build_pod_rows

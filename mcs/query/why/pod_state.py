@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from mcs.decisions.capacity.selection import ClusterSelector
-from mcs.decisions.local_wait import is_lasting_exclusion
-from mcs.decisions.reason_text import format_pool
-from mcs.decisions.user_messages import format_delegate_blocker
+from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.lifecycle.local_wait import is_lasting_exclusion
+from mcs.lifecycle.reason_text import format_pool
+from mcs.lifecycle.user_messages import format_delegate_blocker
 from mcs.names import get_pool_of_prospective_node
 from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy

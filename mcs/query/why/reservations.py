@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.scale_up import get_log_time_unix_s
+from mcs.decisions.capacity.scale_up import get_log_time_unix_s
 from mcs.events.decisions import GroupTooLarge, Insufficient, NodesReleased, NodesReserved, Verdict
 from mcs.projections.proxy import Proxy
 from mcs.projections.run_history import parse_timestamp

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from mcs.accelerators import is_accelerator
-from mcs.decisions.node_fit import DEFAULT_PODS, fits_empty_node
-from mcs.decisions.runtime_classes import resolve_runtime_class
+from mcs.decisions.capacity.node_fit import DEFAULT_PODS, fits_empty_node
+from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, Resources, render

@@ -10,9 +10,9 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from mcs.decisions.reason_text import format_reason, sort_by_relevance
-from mcs.decisions.verdict_basis import Booking
+from mcs.decisions.placement.verdict_basis import Booking
 from mcs.events.decisions import Excluded, Fits, PodDeferred, PodPlaced
+from mcs.lifecycle.reason_text import format_reason, sort_by_relevance
 from mcs.query.why.answer import WhyAnswer
 from mcs.query.why.answer_text import MAX_CLUSTERS, format_answer, format_count, format_line
 from mcs.query.why.comparison import format_cluster_fit_changes

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from mcs.errors import ClusterError, Forbidden, NotFound
 from mcs.kubernetes.kinds import Kind
-from mcs.kubernetes.objects.cilium_policies import (
+from mcs.networking.cilium_policies import (
     CILIUM_ENDPOINTS,
     CILIUM_POLICY_KINDS,
     NETWORK_PLUGIN_ANNOTATION,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from mcs.decisions.rejections import accepts_delegates
 from mcs.kubernetes.kinds import NAMESPACES, Namespace
+from mcs.lifecycle.rejections import accepts_delegates
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
 

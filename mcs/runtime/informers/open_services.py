@@ -12,8 +12,8 @@ from typing import Final
 import msgspec
 
 from mcs.kubernetes.consent import includes_target, list_targets_of_object, list_targets_of_services
-from mcs.kubernetes.objects.gateway_slices import SERVICE_NAME_LABEL
-from mcs.kubernetes.objects.open_services import (
+from mcs.networking.gateway_slices import SERVICE_NAME_LABEL
+from mcs.networking.open_services import (
     BACKEND_SLICES,
     EXTERNAL_NAME,
     ROUTING_SERVICES,

@@ -19,10 +19,10 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from mcs.admission.not_elected import is_meant_to_be_elected
 from mcs.errors import BadQuantity
 from mcs.events.constraints import Constraints
 from mcs.events.observations import PodObserved
-from mcs.kubernetes.admission.not_elected import is_meant_to_be_elected
 from mcs.kubernetes.kinds import PODS, Metadata, Pod, PodSpec
 from mcs.kubernetes.observations import observe_pod
 from mcs.kubernetes.ownership import (

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 
 from mcs.kubernetes.kinds import PODS, Pod
-from mcs.kubernetes.pods.stand_ins import StandIn, parse_stand_in
 from mcs.names import Keys
+from mcs.networking.stand_ins import StandIn, parse_stand_in
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
 

@@ -11,8 +11,8 @@ import ipaddress
 from collections.abc import Iterator
 from typing import Final
 
+from mcs.admission.hold_policy import HOLD_MESSAGE
 from mcs.errors import Conflict, Forbidden
-from mcs.kubernetes.admission.hold_policy import HOLD_MESSAGE
 from mcs.kubernetes.kinds import PODS
 from mcs.names import HOLD
 from mcs.quantities import parse

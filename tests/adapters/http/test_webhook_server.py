@@ -12,8 +12,8 @@ import pytest
 
 from mcs.adapters.http.webhook_certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
+from mcs.admission.pod_review import review_pod
 from mcs.errors import BadSettings
-from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
 from mcs.names import Keys
 

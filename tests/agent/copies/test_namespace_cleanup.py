@@ -9,12 +9,12 @@ from mcs.agent.copies.namespace_access import CLEANUP_TIMEOUT_S, ROLE_BINDINGS
 from mcs.errors import Forbidden, Unreachable
 from mcs.kubernetes.kinds import NAMESPACES, PODS, SECRETS, SERVICES
 from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME, build_copy_manifest
-from mcs.kubernetes.objects.gateway_slices import (
+from mcs.names import SOURCE_LABELS
+from mcs.networking.gateway_slices import (
     ENDPOINT_SLICES,
     build_endpoint_slice_manifest,
     build_endpoint_slice_spec,
 )
-from mcs.names import SOURCE_LABELS
 from tests.agent.copies.test_copy_controller import CONFIG, SECRET, env
 from tests.agent.copies.test_namespace_access import PLAIN, access
 from tests.agent.source_services.test_controller import Clusters

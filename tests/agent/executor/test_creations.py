@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.agent.executor.creations import CreateRequestTracker
-from mcs.decisions.delegate_reconciler import DelegateCreationState
+from mcs.lifecycle.delegate_reconciler import DelegateCreationState
 
 
 @pytest.fixture

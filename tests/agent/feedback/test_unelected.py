@@ -2,8 +2,8 @@
 
 import pytest
 
+from mcs.admission.not_elected import can_be_adopted
 from mcs.errors import Conflict
-from mcs.kubernetes.admission.not_elected import can_be_adopted
 from mcs.kubernetes.kinds import NAMESPACES, PODS
 from tests.agent.feedback.test_feedback import Source, condition
 from tests.support.members import KEYS, USER_POD, settled

@@ -11,7 +11,7 @@ from mcs.agent.gateway import gateway
 from mcs.agent.peers.pod_streams import PodStreamRequest, TextResponse
 from mcs.errors import BadSettings, Forbidden, NoAnswer, Refused, Unavailable
 from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS, SERVICES, ServicePort
-from mcs.kubernetes.objects.gateway_slices import (
+from mcs.networking.gateway_slices import (
     ENDPOINT_SLICES,
     build_endpoint_slice_manifest,
     build_endpoint_slice_spec,
@@ -20,7 +20,7 @@ from mcs.ports import HttpResponse
 from mcs.runtime.counters import COUNTERS
 from tests.agent.feedback.test_feedback import Source, condition
 from tests.agent.feedback.test_feedback_reachability import running, service
-from tests.kubernetes.nodes.test_port_forward import sent
+from tests.networking.test_port_forward import sent
 from tests.support.members import settled
 from tools.polling import eventually
 

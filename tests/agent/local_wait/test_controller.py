@@ -10,12 +10,12 @@ import msgspec
 import pytest
 
 from mcs.agent.local_wait.holds import ENFORCEMENT_TIMEOUT_S
-from mcs.decisions.local_wait import AUTOSCALER_REACTION_S, NO_DECISION_S, UNGATE_AFTER_S
 from mcs.errors import Conflict, Unreachable
 from mcs.events.decisions import Policy
 from mcs.kubernetes.kinds import NODES, PODS
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
 from mcs.kubernetes.ownership import find_hold, find_local_placement, is_gated, is_ungated
+from mcs.lifecycle.local_wait import AUTOSCALER_REACTION_S, NO_DECISION_S, UNGATE_AFTER_S
 from mcs.ports import Patch
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SOURCE, TARGET, SchedulerSettings

@@ -8,9 +8,9 @@ import asyncio
 
 import pytest
 
-from mcs.decisions.local_wait import CANNOT_FOLLOW_S, FOLLOW_GROUP_S
 from mcs.kubernetes.kinds import CONFIG_MAPS, PODS
 from mcs.kubernetes.ownership import is_gated
+from mcs.lifecycle.local_wait import CANNOT_FOLLOW_S, FOLLOW_GROUP_S
 from tests.agent.local_wait import test_controller
 from tests.support.members import KEYS
 from tools.polling import eventually

@@ -10,11 +10,11 @@ import contextlib
 import pytest
 
 from mcs.agent.local_wait.scheduler_activity import POLL_S
-from mcs.decisions.local_wait import NO_DECISION_S, UNGATE_AFTER_S
 from mcs.events.decisions import Policy
 from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
 from mcs.kubernetes.ownership import find_hold, is_gated
+from mcs.lifecycle.local_wait import NO_DECISION_S, UNGATE_AFTER_S
 from mcs.testing.nodes import add_node
 from tests.agent.local_wait.test_controller import Federation
 from tests.support.members import KEYS

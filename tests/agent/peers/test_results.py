@@ -13,11 +13,11 @@ from mcs.agent.peers.results import (
     TaskResultCollector,
     TaskResultResponder,
 )
-from mcs.decisions.proxy_reconciler import WorkflowResultsState
 from mcs.errors import Forbidden, Invalid
 from mcs.events.decisions import ClusterLost
 from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.objects.task_results import NODE_ID_ANNOTATION, TASK_RESULTS
+from mcs.lifecycle.proxy_reconciler import WorkflowResultsState
 from mcs.projections.placement import Placement
 from tests.support.members import Log, Member, manifest, running, settled
 from tools.polling import eventually

@@ -16,7 +16,7 @@ from mcs.agent.source_services.controller import IDLE_POLL_S, LINGER_S, NOT_REAC
 from mcs.errors import Forbidden, Invalid
 from mcs.events.observations import DelegateDelayed
 from mcs.kubernetes.kinds import EVENTS, NAMESPACES, PODS, SERVICES, ServicePort
-from mcs.kubernetes.objects.open_services import BACKEND_SLICES, OpenService, ServiceName
+from mcs.networking.open_services import BACKEND_SLICES, OpenService, ServiceName
 from mcs.settings import AgentSettings
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.agent.copies.test_copy_controller import CONFIG, env, sealed

@@ -7,9 +7,9 @@ import pytest
 
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import QUOTAS, SERVICES
-from mcs.kubernetes.objects.alias_services import RELAY_SELECTOR_LABELS, choose_selector_labels
-from mcs.kubernetes.objects.open_services import BACKEND_SLICES
 from mcs.names import ALIAS_PORTS
+from mcs.networking.alias_services import RELAY_SELECTOR_LABELS, choose_selector_labels
+from mcs.networking.open_services import BACKEND_SLICES
 from tests.agent.source_services.test_controller import (
     MCS,
     Clusters,

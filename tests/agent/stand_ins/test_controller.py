@@ -10,7 +10,7 @@ from mcs.agent.stand_ins.controller import CREATE_INTERVAL_S, START_TIMEOUT_S
 from mcs.errors import Forbidden, Unreachable
 from mcs.events.observations import ClusterHeartbeat, Phase
 from mcs.kubernetes.kinds import NAMESPACES, PODS, SERVICES
-from mcs.kubernetes.pods.stand_ins import parse_stand_in
+from mcs.networking.stand_ins import parse_stand_in
 from mcs.ports import Patch
 from mcs.settings import AgentSettings
 from tests.agent.feedback.test_feedback import condition

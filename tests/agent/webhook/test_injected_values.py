@@ -5,8 +5,8 @@ import json
 
 import pytest
 
+from mcs.admission.pod_review import review_pod
 from mcs.agent.webhook.injected_values import InjectedValueFetcher
-from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.kubernetes.kinds import LIMIT_RANGES, SERVICE_ACCOUNTS
 from mcs.kubernetes.observations import observe_proxy
 from mcs.kubernetes.pods.user_pod import LIMIT_RANGER_ANNOTATION, reconstruct_user_pod

@@ -2,8 +2,8 @@
 
 import json
 
+from mcs.admission.pod_review import review_pod
 from mcs.agent.webhook.log_budget import HOUR_S, EventLogRateLimiter
-from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.names import Keys
 from tests.support.clocks import HandClock
 

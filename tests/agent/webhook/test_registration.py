@@ -3,9 +3,7 @@ import json
 
 import pytest
 
-from mcs.agent.webhook.registration import WebhookRegistration
-from mcs.errors import Forbidden
-from mcs.kubernetes.admission.registration import (
+from mcs.admission.registration import (
     SECRET_PATHS_ANNOTATION,
     WEBHOOK,
     WebhookService,
@@ -16,6 +14,8 @@ from mcs.kubernetes.admission.registration import (
     find_webhook_path_secret,
     list_registered_webhook_paths,
 )
+from mcs.agent.webhook.registration import WebhookRegistration
+from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import WEBHOOKS
 from mcs.kubernetes.status.rollout import DEPLOYMENTS
 from mcs.names import Keys

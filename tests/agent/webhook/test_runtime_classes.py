@@ -5,8 +5,8 @@ import json
 
 import pytest
 
+from mcs.admission.pod_review import review_pod
 from mcs.agent.webhook.runtime_classes import fetch_class_labels
-from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.kubernetes.kinds import RUNTIME_CLASSES
 from tests.kubernetes.proxies import ELECTED, KEYS
 from tests.support.members import Log, Member

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, NodeKindRegistry
-from mcs.decisions.node_fit import find_node_exclusion
+from mcs.decisions.capacity.node_fit import find_node_exclusion
 from tests.decisions.inventories import CLUSTERS, CONSTRAINTS, RandomInventory
 from tests.log_builder import excluded
 

@@ -7,8 +7,8 @@ import pytest
 from mcs.decisions.capacity import node_columns
 from mcs.decisions.capacity.node_columns import CapacityColumns
 from mcs.decisions.capacity.node_filter import NodeFilter
+from mcs.decisions.capacity.node_fit import MAX_REPLICAS, count_replicas, find_node_exclusion
 from mcs.decisions.capacity.shapes import EligibleNodes, PodShapeCapacity
-from mcs.decisions.node_fit import MAX_REPLICAS, count_replicas, find_node_exclusion
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import Fits, Insufficient
 from mcs.projections.inventory import Inventory

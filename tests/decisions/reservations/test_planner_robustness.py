@@ -5,16 +5,16 @@ import random
 import msgspec
 import pytest
 
-from mcs.decisions import placement
-from mcs.decisions.capacity import reserved
+from mcs.decisions.evaluation import reserved
+from mcs.decisions.placement import placement_cycle as placement
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import NodesReserved, PodDeferred
 from mcs.events.frames import FRAME_BYTES
 from mcs.events.groups import Group
 from mcs.events.observations import NodeGone, PodObserved
 from mcs.quantities import MAX_AMOUNT
+from tests.decisions.constraints.test_namespace_rules import rule
 from tests.decisions.gpu_world import GPU, RESERVE_AFTER_S, GpuWorld, gpu_node
-from tests.decisions.test_namespace_rules import rule
 from tests.log_builder import node, proxy
 
 

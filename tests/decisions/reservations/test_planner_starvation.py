@@ -3,13 +3,13 @@
 import msgspec
 import pytest
 
-from mcs.decisions import placement
+from mcs.decisions.placement import placement_cycle as placement
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import NodesReserved, ReleaseCause
 from mcs.events.groups import Group
+from tests.decisions.constraints.test_namespace_rules import rule
+from tests.decisions.constraints.test_runtime_classes import SANDBOX, runtime_class
 from tests.decisions.gpu_world import GPU, PATIENCE_S, RESERVE_AFTER_S, GpuWorld, gpu_node
-from tests.decisions.test_namespace_rules import rule
-from tests.decisions.test_runtime_classes import SANDBOX, runtime_class
 from tests.log_builder import node, proxy
 
 LONG_AGO = "2020-01-01T00:00:00Z"

@@ -15,9 +15,9 @@ from mcs.install.checks.platforms import PLATFORM_CHECKS, PLATFORM_RULES, find_p
 from mcs.install.checks.relay_access import DELEGATE_ACCESS_CHECK
 from mcs.install.checks.report import MAX_PROBLEMS, format_check_report
 from mcs.kubernetes.kinds import NAMESPACES, Kind, MetadataOnlyObject
-from mcs.kubernetes.objects.cilium_policies import NETWORK_PLUGIN_ANNOTATION
 from mcs.kubernetes.platforms import OPENSHIFT_UID_RANGE
 from mcs.names import OPEN_NAMESPACE
+from mcs.networking.cilium_policies import NETWORK_PLUGIN_ANNOTATION
 from mcs.settings import RELAY, SOURCE, TARGET
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.support.clocks import HandClock

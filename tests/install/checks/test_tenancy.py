@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.decisions.test_namespace_rules import rule
+from tests.decisions.constraints.test_namespace_rules import rule
 from tests.install.checks.test_agent import joined, problems
 
 

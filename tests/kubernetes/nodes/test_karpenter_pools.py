@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.decisions.node_fit import fits_empty_node
+from mcs.decisions.capacity.node_fit import fits_empty_node
 from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement, Taint, Toleration
 from mcs.kubernetes.nodes.karpenter_pools import KarpenterPool, build_karpenter_pool_observation
 from mcs.projections.prospective_nodes import build_prospective_node

@@ -2,11 +2,11 @@
 
 import pytest
 
-from mcs.decisions.taints import is_tolerated
+from mcs.decisions.capacity.taints import is_tolerated
 from mcs.events.constraints import Taint
 from mcs.kubernetes.observations import observe_proxy
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
-from mcs.kubernetes.workloads.discovery import find_workloads
+from mcs.planning.workloads.discovery import find_workloads
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
 
 GPU = "nvidia.com/gpu"

@@ -13,7 +13,7 @@ from mcs.kubernetes.pods.delegate_patches import (
 )
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
-from mcs.kubernetes.status import proxy_status
+from mcs.lifecycle import proxy_status
 from mcs.names import SCHEDULER_NAME, Keys, PodKey
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched

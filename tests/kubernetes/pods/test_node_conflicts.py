@@ -3,8 +3,8 @@
 import pytest
 
 from mcs.kubernetes.pods.node_conflicts import find_node_conflict
-from mcs.kubernetes.workloads.templates import PodTemplate
 from mcs.names import Keys
+from mcs.planning.workloads.templates import PodTemplate
 
 KEYS = Keys()
 LABELS = {"app": "train", "run": "1"}

@@ -2,8 +2,8 @@
 
 import pytest
 
-from mcs.kubernetes.admission.elected_pods import admit_pod
-from mcs.kubernetes.admission.not_elected import can_be_adopted, explain_not_elected
+from mcs.admission.elected_pods import admit_pod
+from mcs.admission.not_elected import can_be_adopted, explain_not_elected
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.kinds import Metadata, Namespace
 from mcs.kubernetes.observations import observe_proxy

@@ -4,15 +4,15 @@ import json
 
 import pytest
 
-from mcs.kubernetes.admission.elected_pods import admit_pod
+from mcs.admission.elected_pods import admit_pod
 from mcs.kubernetes.ownership import PodRole, classify_pod, is_ungated
-from mcs.kubernetes.pods.gate import (
+from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
+from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
+from mcs.lifecycle.gate import (
     build_local_to_remote_patch,
     build_run_remote_patch,
     build_wait_locally_patch,
 )
-from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
-from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.names import VIRTUAL_NODE_TAINT, format_waiting_mark
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched

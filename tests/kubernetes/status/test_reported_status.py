@@ -10,7 +10,7 @@ from mcs.kubernetes.pods.delegate import TOKEN_PATH, build_delegate_manifest
 from mcs.kubernetes.pods.pod_decoding import decode_pod
 from mcs.kubernetes.pods.proxy import build_proxy_spec
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
-from mcs.kubernetes.status.proxy_status import build_proxy_status_patch
+from mcs.lifecycle.proxy_status import build_proxy_status_patch
 from mcs.names import Keys, PodKey
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched

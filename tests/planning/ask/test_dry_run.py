@@ -8,9 +8,6 @@ from mcs.events.decisions import GroupIncomplete, Policy
 from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import ObjectObserved
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
-from mcs.kubernetes.workloads.discovery import find_workloads
-from mcs.kubernetes.workloads.documents import parse_objects
-from mcs.kubernetes.workloads.rules import ManifestIndex
 from mcs.names import Keys
 from mcs.planning.ask.dry_run import dry_run_pods
 from mcs.planning.ask.report import convert_dry_run_to_json
@@ -18,6 +15,9 @@ from mcs.planning.ask.results import AskResult, DryRunResult
 from mcs.planning.ask.source_cluster import SourceCluster, resolve_source_cluster
 from mcs.planning.engine import create_empty_federation
 from mcs.planning.workload import ClusterDefinition
+from mcs.planning.workloads.discovery import find_workloads
+from mcs.planning.workloads.documents import parse_objects
+from mcs.planning.workloads.rules import ManifestIndex
 from tests.docs.pages import blocks, read_page
 from tests.log_builder import pod
 from tests.planning.ask.manifests import federation, node

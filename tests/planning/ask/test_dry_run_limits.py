@@ -4,13 +4,13 @@ import pytest
 from rich.console import Console
 
 from mcs.errors import BadManifest
-from mcs.kubernetes.workloads import expansion_budget, rules
 from mcs.planning.ask import report
 from mcs.planning.ask.dry_run import (
     MAX_SUGGESTIONS,
     MAX_WAITING_PODS_FOR_FORECAST,
     MAX_WAITING_TEMPLATES_FOR_FORECAST,
 )
+from mcs.planning.workloads import expansion_budget, rules
 from tests.planning.ask.manifests import deployment, federation, job, manifest, nodes, submit
 
 

@@ -9,7 +9,7 @@ from mcs.kubernetes.nodes.node_pools import parse_node_pool_option
 from mcs.planning.estimate.autoscaler import AutoscalerSettings
 from mcs.planning.estimate.metrics import compute_workload_metrics
 from mcs.planning.estimate.workload_simulation import simulate_workload
-from tests.planning.workloads import cluster, node, pod, workload, workloads
+from tests.planning.sample_workloads import cluster, node, pod, workload, workloads
 
 POLICY = "most-replicas"
 BIG = AutoscalerSettings(

@@ -9,7 +9,7 @@ from mcs.planning.estimate.comparison import compare_simulations
 from mcs.planning.estimate.metrics import compute_workload_metrics
 from mcs.planning.estimate.workload_simulation import PodRun, WorkloadResult, simulate_workload
 from mcs.planning.statistics import Wait, compute_percentile, summarize_waits
-from tests.planning.workloads import GPU, cluster, node, pod, workload, workloads
+from tests.planning.sample_workloads import GPU, cluster, node, pod, workload, workloads
 
 
 def build_result(simulated, *runs, separate=False):

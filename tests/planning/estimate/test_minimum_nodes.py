@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mcs.decisions.placement import MAX_CLASSES
+from mcs.decisions.placement.placement_cycle import MAX_CLASSES
 from mcs.errors import BadSettings
 from mcs.planning.estimate.minimum_nodes import (
     ClusterNode,
@@ -15,7 +15,7 @@ from mcs.planning.estimate.minimum_nodes import (
     find_pods_at_peak_demand,
 )
 from mcs.planning.workload import create_seeded_generator
-from tests.planning.workloads import GPU, cluster, gang, node, pod, workload
+from tests.planning.sample_workloads import GPU, cluster, gang, node, pod, workload
 
 POLICY = "most-replicas"
 

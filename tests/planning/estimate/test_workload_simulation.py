@@ -4,12 +4,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from mcs.decisions.placement import MAX_CLASSES, PlacementOptions
+from mcs.decisions.placement.placement_cycle import MAX_CLASSES, PlacementOptions
 from mcs.errors import BadSettings
 from mcs.events.decisions import Insufficient
 from mcs.planning.estimate.workload_simulation import simulate_workload
 from tests.log_builder import excluded
-from tests.planning.workloads import cluster, node, pod, workload, workloads
+from tests.planning.sample_workloads import cluster, node, pod, workload, workloads
 
 POLICY = "most-replicas"
 

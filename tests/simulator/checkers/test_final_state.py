@@ -2,11 +2,11 @@
 
 import pytest
 
-from mcs.decisions.reason_text import format_verdict
 from mcs.events import subjects
 from mcs.events.decisions import Insufficient, PodPlaced, ProxyReleased, TerminationCause
 from mcs.events.observations import DelegateRejected, Phase, ResyncStarted
 from mcs.kubernetes.kinds import NODES, PODS
+from mcs.lifecycle.reason_text import format_verdict
 from simulator.checkers import Violation
 from simulator.checkers.free_capacity import compute_effective_requests
 from tests.log_builder import delegate, node

@@ -8,23 +8,23 @@ import binascii
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, TypeVar, cast
 
-from mcs.deployment.permissions import WEBHOOK_SECRET
-from mcs.deployment.workloads import RESTRICTED_CONTAINER_CONTEXT, RESTRICTED_POD_CONTEXT
-from mcs.errors import ClusterError, Forbidden, Invalid, NotFound
-from mcs.install.checks.cluster_facts import PodRejection, WebhookFacts
-from mcs.kubernetes.admission.registration import (
+from mcs.admission.registration import (
     QUERIES_WEBHOOK,
     WEBHOOK,
     find_exposed_path_token,
     find_query_path_secret,
     find_webhook_path_secret,
 )
+from mcs.deployment.permissions import WEBHOOK_SECRET
+from mcs.deployment.workloads import RESTRICTED_CONTAINER_CONTEXT, RESTRICTED_POD_CONTEXT
+from mcs.errors import ClusterError, Forbidden, Invalid, NotFound
+from mcs.install.checks.cluster_facts import PodRejection, WebhookFacts
 from mcs.kubernetes.drift import build_drift_patch
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import CA, CERTIFICATE, PODS, SECRETS, WEBHOOKS, Kind, Object
-from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, SERVICE_NAME_LABEL
 from mcs.kubernetes.ownership import is_proxy
 from mcs.names import NO_CLUSTER, Keys
+from mcs.networking.gateway_slices import ENDPOINT_SLICES, SERVICE_NAME_LABEL
 from mcs.ports import Cluster
 
 T = TypeVar("T", bound=Object)

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
+from mcs.admission.registration import find_fallback_cluster
 from mcs.deployment.manifests import (
     RELAY_VARIABLE,
     STAND_IN_IMAGE_VARIABLE,
@@ -27,7 +28,6 @@ from mcs.install.checks.collectors.preflight import fetch_caller_identity
 from mcs.install.checks.collectors.relay_access import find_missing_relay_policies
 from mcs.install.checks.collectors.virtual_nodes import read_unissued_requests, read_virtual_nodes
 from mcs.install.checks.platform_facts import PlatformFacts
-from mcs.kubernetes.admission.registration import find_fallback_cluster
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, Kind, MetadataOnlyObject
 from mcs.names import DEFAULT_DOMAIN, NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys

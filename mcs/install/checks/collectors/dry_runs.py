@@ -21,11 +21,11 @@ from mcs.install.checks.platform_facts import PlatformFacts
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import NODES, PODS, SERVICES
 from mcs.kubernetes.nodes.virtual_nodes import build_node_manifest
-from mcs.kubernetes.objects.alias_services import build_alias_manifest, choose_selector_labels
-from mcs.kubernetes.objects.open_services import ServiceName
 from mcs.kubernetes.pods.delegate import build_delegate_manifest
-from mcs.kubernetes.pods.stand_ins import StandInRoute, build_stand_in_manifest
 from mcs.names import ALIAS_PORTS, RELAY_APP, Keys, PodKey, format_stand_in_namespace
+from mcs.networking.alias_services import build_alias_manifest, choose_selector_labels
+from mcs.networking.open_services import ServiceName
+from mcs.networking.stand_ins import StandInRoute, build_stand_in_manifest
 from mcs.ports import Cluster
 from mcs.settings import RELAY, SOURCE, TARGET
 

@@ -15,13 +15,13 @@ from mcs.kubernetes.consent import list_targets_of_object, list_targets_of_servi
 from mcs.kubernetes.container_ports import is_tcp
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NETWORK_POLICIES, SERVICES, Service
-from mcs.kubernetes.objects.network_policies import (
+from mcs.names import RELAY_APP
+from mcs.networking.network_policies import (
     IngressClient,
     is_ingress_allowed,
     select_isolating_policies,
 )
-from mcs.kubernetes.pods.network_view import NETWORK_PODS, NetworkPod
-from mcs.names import RELAY_APP
+from mcs.networking.network_view import NETWORK_PODS, NetworkPod
 from mcs.ports import Cluster
 
 

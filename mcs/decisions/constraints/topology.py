@@ -1,0 +1,305 @@
+"""Applies topology spread, pod affinity and pod anti-affinity across clusters.
+
+Each required rule yields one or more *scopes*, which are the clusters and domains in which the next
+replica may run. The scheduler tries the scopes from the narrowest to the widest:
+
+    rule           scopes
+    -------------  ----------------------------------------------------------------------------
+    spread         the domains within `maxSkew` of the emptiest domain. If the pod cannot start
+                   there, the skew is measured from the next emptiest domain, and so on.
+    anti-affinity  the domains without a replica
+    affinity       the cluster that has replicas, or else the source and then every cluster
+
+A preferred rule becomes a preferred node affinity for the domains with the fewest replicas.
+
+The result is a variant of the pod's equivalence class with ordinary back-offs and node affinity.
+Scoring, preemption and scale-up therefore need no knowledge of these rules. Members of a pod group
+are placed by the rules of their group instead.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from itertools import chain, islice, product
+from typing import Final, NamedTuple
+
+import msgspec
+
+from mcs.decisions.capacity.node_filter import add_required_affinity_term
+from mcs.decisions.constraints.topology_domains import (
+    DomainMap,
+    Replica,
+    ReplicaCounts,
+    locate_replica,
+)
+from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.events.constraints import (
+    MAX_TOPOLOGY_RULES,
+    Constraints,
+    NodeSelectorTerm,
+    Preference,
+    Requirement,
+    TopologyRule,
+)
+from mcs.events.decisions import Excluded, Exclusion, Fits
+from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey, VerdictsByCluster
+from mcs.projections.proxy import Proxy
+from mcs.projections.replicas import ReplicaSetKey, list_replica_set_keys
+from mcs.projections.state import State
+from mcs.quantities import MAX_AMOUNT
+
+MAX_VARIANTS: Final = 32
+"""The most combinations of scopes that are tried for one pod before the widest combination."""
+
+_encoder: Final = msgspec.json.Encoder(order="sorted")
+
+
+class Scope(NamedTuple):
+    """The places in which one rule lets a pod run.
+
+    Attributes:
+        clusters: The allowed clusters.
+        requirement: The restriction on nodes, if only some domains of a cluster are allowed.
+    """
+
+    clusters: frozenset[str]
+    requirement: Requirement | None = None
+
+
+class _AppliedRule(NamedTuple):
+    """A topology rule of a waiting pod, with the domains and the replicas to which it applies."""
+
+    rule: TopologyRule
+    domains: DomainMap
+    counts: ReplicaCounts
+
+
+class TopologyPlanner:
+    """The evaluator of topology rules for one cycle, which also counts the cycle's placements."""
+
+    def __init__(self, state: State, selection: ClusterSelector) -> None:
+        self._state = state
+        self._selection = selection
+        self._applied: dict[object, list[_AppliedRule]] = {}
+        self._counts: dict[ReplicaSetKey, list[ReplicaCounts]] = defaultdict(list)
+        self._replicas: dict[ReplicaSetKey, list[Replica]] = {}
+        # Other caches use an equivalence class by identity, so equal variants share one object.
+        self._variants: dict[EquivalenceKey, EquivalenceClass] = {}
+
+    def list_variants(self, pods: EquivalenceClass) -> Iterator[EquivalenceClass]:
+        """Yield variants of an equivalence class that satisfy its rules, from best to worst.
+
+        Place the next pod as the first variant that fits, and then call `count_placement`.
+        """
+        applied = self._apply_rules(pods)
+        if not applied:
+            yield pods
+            return
+        allowed = frozenset(self._selection.list_allowed_clusters(pods))
+        scopes = [_list_scopes(each, pods.key, allowed) for each in applied if not each.rule.weight]
+        preferences = self._build_preferences(pods, applied)
+        widest = tuple(each[-1] for each in scopes)
+        for combination in dict.fromkeys(chain(islice(product(*scopes), MAX_VARIANTS), [widest])):
+            if clusters := allowed.intersection(*(scope.clusters for scope in combination)):
+                yield self._build_variant(pods, allowed - clusters, combination, preferences)
+
+    def count_placement(self, proxy: Proxy, choice: NodeChoice) -> None:
+        """Count a pod that this cycle has placed as a replica."""
+        replica = Replica(choice.target, choice.node)
+        for key in list_replica_set_keys(proxy):
+            self._list_replicas(key).append(replica)
+            for counts in self._counts[key]:
+                counts.add(replica)
+
+    def add_exclusions(
+        self, pods: EquivalenceClass, verdicts: VerdictsByCluster
+    ) -> VerdictsByCluster:
+        """Return the verdicts on waiting pods, including the clusters that their rules exclude."""
+        required = [each for each in self._apply_rules(pods) if not each.rule.weight]
+        if not required:
+            return verdicts
+        result, source = dict(verdicts), pods.key.source
+        allowed = frozenset(self._selection.list_allowed_clusters(pods))
+        for each in required:
+            scope = _list_scopes(each, pods.key, allowed)[-1]
+            excluded = Excluded(reason=Exclusion.POD_TOPOLOGY, detail=each.rule.key)
+            result |= dict.fromkeys(allowed - scope.clusters, excluded)
+            if scope.requirement is not None:
+                variant = self._build_variant(pods, frozenset(), (scope,), ())
+                restricted = self._selection.get_verdicts(variant)
+                fitting = [name for name in scope.clusters if result[name] == Fits()]
+                result |= {name: excluded for name in fitting if restricted[name] != Fits()}
+        for each in required:
+            if source in result and _conflicts_with_remote_replica(each, pods.key):
+                result[source] = Excluded(reason=Exclusion.REMOTE_REPLICA, detail=each.rule.key)
+        return result
+
+    def _apply_rules(self, pods: EquivalenceClass) -> Sequence[_AppliedRule]:
+        """Return the rules of an equivalence class. The last rule is the first to be widened."""
+        key, rules = pods.key, pods.constraints.topology
+        if not rules or key.group or key.problem:
+            return ()
+        cache_key = (key.source, key.namespace, key.shape, key.needs)
+        if cache_key not in self._applied:
+            applied = (self._apply_rule(pods, rule) for rule in rules[:MAX_TOPOLOGY_RULES])
+            self._applied[cache_key] = sorted(
+                (e for e in applied if e.rule.kind == "affinity" or not e.domains.is_too_fine),
+                key=_rank_rule,
+            )
+        return self._applied[cache_key]
+
+    def _apply_rule(self, pods: EquivalenceClass, rule: TopologyRule) -> _AppliedRule:
+        def get_constraints(cluster: str) -> Constraints:
+            return _remove_rules(self._selection.runtime_classes.resolve(pods, cluster).constraints)
+
+        domains = DomainMap(self._selection, get_constraints, rule.key)
+        counts = ReplicaCounts(self._state, pods.key.source, rule, domains)
+        key = (pods.key.source, pods.key.namespace, rule.selector)
+        for replica in self._list_replicas(key):
+            counts.add(replica)
+        self._counts[key].append(counts)
+        return _AppliedRule(rule, domains, counts)
+
+    def _list_replicas(self, key: ReplicaSetKey) -> list[Replica]:
+        if key not in self._replicas:
+            backlog = self._state.backlog
+            proxies = (backlog.proxies[uid] for uid in backlog.replicas.uids.get(key, ()))
+            located = (locate_replica(self._state, proxy) for proxy in proxies)
+            self._replicas[key] = [each for each in located if each is not None]
+        return self._replicas[key]
+
+    def _build_preferences(
+        self, pods: EquivalenceClass, applied: Sequence[_AppliedRule]
+    ) -> tuple[Preference, ...]:
+        """Return a preference for the emptiest domains with room, for each preferred rule."""
+        preferred = [each for each in applied if each.rule.weight and each.counts.by_domain]
+        with_room = self._selection.score_clusters(pods) if preferred else {}
+        preferences = []
+        for rule, domains, counts in preferred:
+            values = frozenset().union(*(domains.by_cluster[cluster] for cluster in with_room))
+            fewest = min((counts.by_domain[value] for value in values), default=0)
+            best = tuple(sorted(value for value in values if counts.by_domain[value] == fewest))
+            term = NodeSelectorTerm(labels=(Requirement(key=rule.key, operator="In", values=best),))
+            preferences.append(Preference(weight=rule.weight, term=term))
+        return tuple(preferences)
+
+    def _build_variant(
+        self,
+        pods: EquivalenceClass,
+        excluded: frozenset[str],
+        scopes: Sequence[Scope],
+        preferences: Sequence[Preference],
+    ) -> EquivalenceClass:
+        constraints = _remove_rules(pods.constraints)
+        if requirements := tuple(each.requirement for each in scopes if each.requirement):
+            term = NodeSelectorTerm(labels=requirements)
+            constraints = add_required_affinity_term(constraints, term)
+        preferred = (*pods.constraints.preferred, *preferences)
+        constraints = msgspec.structs.replace(constraints, preferred=preferred)
+        # A back-off ends early if an object changes after its sequence. Use the highest possible
+        # sequence to prevent that.
+        blocked = ((cluster, "", MAX_AMOUNT) for cluster in sorted(excluded))
+        key = pods.key._replace(
+            shape=_encoder.encode((pods.requests, constraints)),
+            blocked=(*pods.key.blocked, *blocked),
+        )
+        if key not in self._variants:
+            self._variants[key] = EquivalenceClass(key, pods.requests, constraints)
+        return self._variants[key]
+
+
+def _rank_rule(applied: _AppliedRule) -> float:
+    """Return a sort key that puts regions before zones, and pod affinity last.
+
+    Trying the source first is only a guess, which must not weaken a spread constraint.
+    """
+    if applied.rule.kind == "affinity":
+        return math.inf
+    return len(frozenset().union(*applied.domains.by_cluster.values()))
+
+
+def _remove_rules(constraints: Constraints) -> Constraints:
+    """Return the constraints without topology rules, so that workloads share capacity caches."""
+    return msgspec.structs.replace(constraints, topology=())
+
+
+def _list_scopes(
+    applied: _AppliedRule, pods: EquivalenceKey, allowed: frozenset[str]
+) -> list[Scope]:
+    """Return at least one scope for a required rule, from the narrowest to the widest."""
+    match applied.rule.kind:
+        case "spread":
+            return _list_spread_scopes(applied, allowed)
+        case "anti-affinity":
+            return [_build_anti_affinity_scope(applied, allowed)]
+        case "affinity":
+            if clusters := _find_clusters_to_join(applied.counts, pods):
+                return [Scope(allowed & clusters)]
+            # The pods that this pod needs usually run in its source. The source is also the only
+            # cluster that is known to be large enough if the workload runs there without mcs.
+            return [Scope(allowed & {pods.source}), Scope(allowed)]
+
+
+def _list_spread_scopes(applied: _AppliedRule, allowed: frozenset[str]) -> list[Scope]:
+    rule, domains, counts = applied
+    eligible = frozenset().union(*(domains.by_cluster[cluster] for cluster in allowed))
+    # A domain in which the pod cannot start does not limit the other domains. However, at least
+    # `minDomains` domains must always stay within `maxSkew` of each other.
+    largest = sorted(counts.by_domain.values(), reverse=True)
+    ceiling = largest[rule.min_domains - 1] if 0 < rule.min_domains <= len(largest) else 0
+    overlapping = _find_overlapping_clusters(applied)
+    scopes = []
+    for minimum in sorted({min(counts.by_domain[value], ceiling) for value in eligible}):
+        values = {value for value in eligible if counts.by_domain[value] < minimum + rule.max_skew}
+        clusters = frozenset(name for name in allowed if domains.by_cluster[name] & values)
+        requirement = None
+        if any(domains.by_cluster[name] - values for name in clusters):
+            requirement = Requirement(key=rule.key, operator="In", values=tuple(sorted(values)))
+        scopes += [Scope(clusters - overlapping, requirement), Scope(clusters, requirement)]
+    widest = scopes[-1] if scopes else Scope(frozenset())
+    if rule.min_domains <= 1:
+        widest = widest._replace(clusters=widest.clusters | (allowed & domains.unknown))
+    return list(dict.fromkeys([*scopes, widest]))
+
+
+def _build_anti_affinity_scope(applied: _AppliedRule, allowed: frozenset[str]) -> Scope:
+    rule, domains, counts = applied
+    taken = counts.by_domain.keys()
+    # As in Kubernetes, nodes without the topology key are in no domain and never conflict.
+    clusters = frozenset(
+        name
+        for name in allowed - _find_overlapping_clusters(applied)
+        if not domains.by_cluster[name] or domains.by_cluster[name] - taken
+    )
+    if not any(domains.by_cluster[name] & taken for name in clusters):
+        return Scope(clusters)
+    return Scope(clusters, Requirement(key=rule.key, operator="NotIn", values=tuple(sorted(taken))))
+
+
+def _find_overlapping_clusters(applied: _AppliedRule) -> set[str]:
+    """Return the clusters in which a new replica might meet a replica of another cluster."""
+    overlaps = applied.domains.overlaps
+    return set().union(*(overlaps.get(cluster, ()) for cluster in applied.counts.clusters))
+
+
+def _find_clusters_to_join(counts: ReplicaCounts, pods: EquivalenceKey) -> set[str]:
+    """Return the clusters in which a pod with affinity to its own replicas must run.
+
+    Replicas that cannot start do not keep the pod in a cluster where it has already failed.
+    Otherwise, the replicas could keep each other in a cluster that can run none of them.
+    """
+    failed = {*pods.tried, *(cluster for cluster, *_ in pods.blocked)}
+    return counts.settled or counts.clusters - failed
+
+
+def _conflicts_with_remote_replica(applied: _AppliedRule, pods: EquivalenceKey) -> bool:
+    """Return whether the source would certainly break a rule, since it cannot see remote pods."""
+    rule, domains, counts = applied
+    if rule.kind == "affinity":
+        clusters = _find_clusters_to_join(counts, pods)
+        return bool(clusters) and pods.source not in clusters
+    own = domains.by_cluster.get(pods.source, frozenset())
+    is_full = rule.kind == "anti-affinity" and own <= counts.by_domain.keys()
+    return is_full and not own.isdisjoint(counts.remote_domains)

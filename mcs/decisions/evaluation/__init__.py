@@ -1,0 +1,1 @@
+"""Applies the constraints to the capacity of the clusters, for every path of the scheduler."""

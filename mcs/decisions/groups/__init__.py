@@ -1,0 +1,1 @@
+"""Places the members of gangs and inferred groups together."""

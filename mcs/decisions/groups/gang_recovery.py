@@ -1,0 +1,248 @@
+"""Withdraws or evicts a gang if its cluster can start only some of the members.
+
+The scheduler books capacity for a whole gang, but the cluster can still stop a member for a
+reason that mcs does not model.
+
+    situation                                          decision
+    -------------------------------------------------  -----------------------------------------
+    a member was rejected, and no member has started   withdraw all members at once
+    a member is stuck, and no member has started       none here (see `relocation`)
+    some members have started, another is overdue,     withdraw the members that have not
+    and an untried cluster has room for the gang       started, and then evict the others
+    the same without such a cluster                    the same, but only after `grow_within_s`
+    the gang has become complete after all             cancel the evictions that are still due
+
+This applies only to the pods with which a gang starts. A replacement or an additional pod that
+cannot start never ends a running gang.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+
+from mcs.decisions.capacity.scale_up import get_scale_up_timeout_s
+from mcs.decisions.cycle_budget import CycleBudget
+from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.groups.gang_capacity import FreeGangCapacity
+from mcs.decisions.groups.gang_scheduling import (
+    book_in_other_cluster,
+    has_lost_member_before_start,
+    list_active_placements,
+)
+from mcs.decisions.upkeep.withdrawals import build_withdrawal
+from mcs.events.decisions import PlacementWithdrawn, TerminationCause
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE
+from mcs.events.groups import GangFailure, GangStart
+from mcs.projections.equivalence import EquivalenceClass
+from mcs.projections.groups import GroupKey, GroupMembers
+from mcs.projections.placement import WANTED, WITHDRAWN, Placement
+from mcs.projections.state import State
+
+_MAX_DOUBLINGS: Final = 4
+_MAX_PROBLEM_LENGTH: Final = 300
+
+
+class StartingGang(NamedTuple):
+    """A gang that the scheduler has placed, and of which a member has trouble starting.
+
+    Attributes:
+        members: All members of the run.
+        start: The decision that placed the gang.
+        active: The placements of the members that run or are about to run.
+        founders: The newest placement of each member that `start` has placed.
+        is_complete: Whether as many members have started as the gang's size requires.
+    """
+
+    members: GroupMembers
+    start: GangStart
+    active: list[Placement]
+    founders: list[Placement]
+    is_complete: bool
+
+    @property
+    def blocked(self) -> list[Placement]:
+        """The original members that need a new placement, followed by those that are stuck."""
+        failed = [each for each in self.founders if each.ended_without_running]
+        return failed + [each for each in self.founders if each.is_delegate_stuck]
+
+
+def end_failed_gang_starts(
+    state: State, selection: ClusterSelector, budget: CycleBudget
+) -> set[GroupKey] | None:
+    """Withdraw the gangs that cannot start as a whole.
+
+    Returns:
+        The gangs that were withdrawn, or None if the cycle is full.
+    """
+    ended: set[GroupKey] = set()
+    if state.schema < SCHEMA_WITH_GUARANTEE or not state.backlog.queue.groups:
+        return ended
+    for key in sorted(set(_find_troubled_gangs(state))):
+        gang = _inspect(state, state.backlog.queue.groups[key])
+        if gang is None:
+            continue
+        if gang.is_complete:
+            events = _cancel_evictions(gang)
+        elif any(each.started for each in gang.active):
+            events = _end_partial_start(state, selection, gang)
+        else:
+            events = _end_incomplete_start(gang)
+        # A withdrawal is larger than a placement, so the withdrawals of a very large gang may need
+        # several cycles.
+        if not all(budget.try_add_decision(event) for event in events):
+            return None
+        if events:
+            ended.add(key)
+    return ended
+
+
+def _find_troubled_gangs(state: State) -> Iterator[GroupKey]:
+    """Yield the group of each member that is stuck, or that waits for a placement again."""
+    queue, placements = state.backlog.queue, state.ledger.placements
+    for uid in (*queue.requeued, *(placements[id].uid for id in state.ledger.attention)):
+        proxy = state.backlog.proxies.get(uid)
+        if proxy is not None and proxy.group is not None and proxy.counts_as_group_member:
+            yield proxy.group_key
+
+
+def _inspect(state: State, members: GroupMembers) -> StartingGang | None:
+    """Return the state of a gang's start, or None if the gang is not placed or is unreachable."""
+    active, ledger = list_active_placements(state, members), state.ledger
+    starts = [start for each in active if (start := _find_start(state, each.uid)) is not None]
+    latest = [
+        each for uid in sorted(members.declared) if (each := ledger.get_latest_placement(uid))
+    ]
+    if not starts or not all(_is_reachable(state, each.target) for each in active):
+        return None
+    # An older agent ignores the withdrawal of a local pod unless it names a virtual node, so such a
+    # gang is left to `relocation`.
+    if any(
+        each.runs_locally and not state.backlog.proxies[each.uid].can_be_held for each in active
+    ):
+        return None
+    start = max(starts, key=lambda each: (each.at_ms, each.id))
+    founders = [each for each in latest if _find_start(state, each.uid) == start]
+    is_complete = sum(each.started for each in latest) >= members.size
+    if members.is_inferred:
+        # Plain pods would not be evicted after a partial start, so the first start is final.
+        is_complete = any(each.started or each.is_bound_locally for each in active)
+    return StartingGang(members, start, active, founders, is_complete)
+
+
+def _find_start(state: State, uid: str) -> GangStart | None:
+    """Return the last gang start that included a pod, even if the pod was placed again since."""
+    return next((each.gang for each in state.ledger.list_attempts(uid)[::-1] if each.gang), None)
+
+
+def _is_reachable(state: State, cluster: str) -> bool:
+    member = state.membership.members.get(cluster)
+    return member is not None and not (member.lost or member.removed)
+
+
+def _cancel_evictions(gang: StartingGang) -> list[PlacementWithdrawn]:
+    """Keep the members whose eviction was delayed until the rest of the gang has started."""
+    kept = GangFailure(problem="its gang has started after all")
+    return [_withdraw(each, kept) for each in gang.active if each.is_due_for_eviction]
+
+
+def _end_incomplete_start(gang: StartingGang) -> list[PlacementWithdrawn]:
+    """Withdraw a gang that has lost a member before any member has started."""
+    if gang.members.may_span_clusters or not has_lost_member_before_start(gang.active):
+        return []
+    failed = (each for each in gang.founders if each.ended_without_running)
+    culprit = next((each for each in failed if each.gang_failure is None), None)
+    failure = GangFailure(problem=_describe(culprit) if culprit else "its gang has lost a pod")
+    return [_withdraw(each, failure) for each in gang.active if each.intent is WANTED]
+
+
+def _end_partial_start(
+    state: State, selection: ClusterSelector, gang: StartingGang
+) -> list[PlacementWithdrawn]:
+    """Withdraw and evict a gang of which some members run, once another member is overdue."""
+    # If the evictions were already decided, a PodDisruptionBudget may be delaying them. The other
+    # members may then keep trying to start.
+    if all(each.is_due_for_eviction for each in gang.active if each.started):
+        return []
+    policy = state.policy
+    longest_s = max(policy.grow_within_s, policy.stuck_after_s)
+    # A partial start would have been ended long ago. Additional pods must have completed this gang,
+    # and have since been deleted.
+    long_overdue = _find_overdue(state, gang, longest_s, factor=2)
+    if long_overdue is not None and not any(each.gang_failure for each in gang.founders):
+        return []
+    overdue = _find_overdue(state, gang, longest_s)
+    if overdue is None:
+        overdue = _find_overdue(state, gang, policy.stuck_after_s)
+        if overdue is None or not _can_restart_elsewhere(state, selection, gang, overdue):
+            return []
+    # An eviction makes room for a stuck member, which would then start alone. The evictions must
+    # therefore wait until the members that can still be withdrawn have left.
+    unstarted = [each for each in gang.active if not (each.started or each.is_bound_locally)]
+    if unstarted:
+        failure = GangFailure(problem=_describe(overdue))
+        return [_withdraw(each, failure) for each in unstarted if each.intent is WANTED]
+    failure = GangFailure(problem=_describe(overdue), evicts=True)
+    staying = (each for each in gang.active if each.intent < WITHDRAWN)
+    return [_withdraw(each, failure) for each in staying if not each.is_due_for_eviction]
+
+
+def _find_overdue(
+    state: State, gang: StartingGang, timeout_s: int, *, factor: int = 1
+) -> Placement | None:
+    """Return a founder that has been unable to start for `factor` times its timeout, if any."""
+    for placement in gang.blocked:
+        since_ms, limit_s = gang.start.at_ms, timeout_s
+        if placement.is_delegate_stuck:
+            limit_s = max(limit_s, get_scale_up_timeout_s(state, placement))
+            if placement.gang is not None:
+                since_ms = max(since_ms, placement.since_ms)
+        # Each further start in the same cluster gets twice as much time, because each eviction
+        # counts toward the retry limit of a Job.
+        attempts = state.ledger.list_attempts(placement.uid)
+        starts = sum(each.gang is not None and each.target == placement.target for each in attempts)
+        limit_ms = factor * limit_s * 1000 << min(max(starts - 1, 0), _MAX_DOUBLINGS)
+        if state.elapsed_ms - since_ms > limit_ms:
+            return placement
+    return None
+
+
+def _can_restart_elsewhere(
+    state: State, selection: ClusterSelector, gang: StartingGang, overdue: Placement
+) -> bool:
+    """Book capacity for a gang in an untried cluster, and return whether the gang fits."""
+    declared = gang.members.declared
+    # Nothing would replace an evicted bare pod.
+    if gang.members.may_span_clusters or not all(
+        declared[each.uid].owner for each in gang.active if each.started
+    ):
+        return False
+    failed = {overdue.target, *state.backlog.proxies[overdue.uid].backoff}
+    classes = list(_list_restarted_classes(state, gang.founders))
+    capacities = (FreeGangCapacity(selection, grows=grows) for grows in (False, True))
+    return any(book_in_other_cluster(selection, classes, failed, each) for each in capacities)
+
+
+def _list_restarted_classes(
+    state: State, placements: Sequence[Placement]
+) -> Iterator[EquivalenceClass]:
+    """Yield the equivalence class that each member or its replacement would have."""
+    for placement in placements:
+        pods = state.backlog.queue.compute_equivalence_class(state.backlog.proxies[placement.uid])
+        # A proxy can be pinned just because it is bound, which does not apply to its replacement.
+        key = pods.key._replace(pin="") if placement.started else pods.key
+        yield EquivalenceClass(key, pods.requests, pods.constraints)
+
+
+def _describe(culprit: Placement) -> str:
+    if culprit.gang_failure is not None:
+        return culprit.gang_failure.problem
+    problem = culprit.problem or culprit.message or culprit.reason
+    return f"pod {culprit.name} of its gang cannot start: {problem}"[:_MAX_PROBLEM_LENGTH]
+
+
+def _withdraw(placement: Placement, failure: GangFailure) -> PlacementWithdrawn:
+    event = build_withdrawal(placement, TerminationCause.CANNOT_START, unstarted_only=True)
+    return msgspec.structs.replace(event, gang_failure=failure)

@@ -1,0 +1,288 @@
+"""Decides whether a pod group is complete, whether it fits, and where its members go.
+
+A cycle evaluates each run of a group once, when its first waiting member reaches the head of the
+queue. Until the run has as many placed members as its size, the missing members are placed together
+or not at all. Later members follow one by one to the cluster where the others run, unless the group
+may spread.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from mcs.decisions.capacity.scale_up import may_scale_up
+from mcs.decisions.constraints.backoff import list_search_stages
+from mcs.decisions.constraints.source_limits import LimitedGangCapacity
+from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.decisions.evaluation.preemption import PreemptionPlanner
+from mcs.decisions.groups.gang_capacity import FreeGangCapacity
+from mcs.decisions.groups.gang_placement import (
+    GangCapacity,
+    GangMember,
+    MemberPlacement,
+    choose_group_cluster,
+    count_needed_members,
+    place_gang,
+)
+from mcs.events.decisions import Fits, GroupIncomplete, GroupTooLarge, PodPlaced
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE, SCHEMA_WITH_RESERVATIONS
+from mcs.events.groups import GangStart
+from mcs.events.observations import End, Phase
+from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster, WaitingReasons
+from mcs.projections.groups import GroupKey, GroupMembers
+from mcs.projections.placement import Placement
+from mcs.projections.proxy import Proxy
+from mcs.projections.state import State
+from mcs.quantities import PODS
+
+
+class GangOutcome(NamedTuple):
+    """The result of evaluating a pod group in one cycle.
+
+    If neither `places` nor `waiting_for` is set and the group fits, its members are placed one by
+    one.
+
+    Attributes:
+        places: The booked cluster and node for each member, by UID.
+        waiting_for: The reason why the whole group waits, regardless of capacity.
+        fits: False if the group does not fit.
+        group_cluster: The cluster that members must follow, if any.
+        starts: Whether the gang starts with `places`, because none of its members runs.
+        is_gathering: Whether an inferred group waits for further members, without a deferral.
+        awaited_cluster: A busy cluster that is large enough for an inferred group, if the source is
+            too small.
+        unplaced: The class of each member that needs a node, if the members did not fit together.
+        unsuitable: The clusters to which the `unplaced` members must not go, because the expected
+            members of an inferred group could not follow them.
+        conflicts: The `Group.conflict` and the node of each placed member, if some are `unplaced`.
+    """
+
+    places: dict[str, NodeChoice] = {}
+    waiting_for: WaitingReasons | None = None
+    fits: bool = True
+    group_cluster: str = ""
+    starts: bool = False
+    is_gathering: bool = False
+    awaited_cluster: str = ""
+    unplaced: tuple[EquivalenceClass, ...] = ()
+    unsuitable: Collection[str] = ()
+    conflicts: Sequence[tuple[str, NodeChoice]] = ()
+
+
+def place_group(
+    state: State, selection: ClusterSelector, preemption: PreemptionPlanner, gang: GroupKey
+) -> GangOutcome:
+    """Evaluate a pod group, and book nodes for its members if it fits.
+
+    Clusters in which the group has not failed come first. Among those, free capacity is tried
+    first, then preemption, and then scaling up.
+    """
+    members, queue = state.backlog.queue.groups[gang], state.backlog.queue
+    waiting, active = [uid for *_, uid in members.waiting], list_active_placements(state, members)
+    placed = _count_placed_members(state, members, active)
+    count = count_needed_members(members.size, placed=placed, waiting=len(waiting))
+    if count is None or (has_lost_member_before_start(active) and not members.may_span_clusters):
+        return GangOutcome(waiting_for=WaitingReasons({}, GroupIncomplete(size=members.size)))
+    group_cluster = "" if members.may_span_clusters else _find_group_cluster(state, members, active)
+    is_current = state.schema >= SCHEMA_WITH_GUARANTEE
+    if count == 0 or (count == 1 and is_current):
+        return GangOutcome(group_cluster=group_cluster)
+    classes = [pods for uid in waiting[:count] if (pods := queue.get_equivalence_class(uid))]
+    taken = [
+        (members.declared[each.uid].conflict, NodeChoice(each.target, each.seen.node or each.node))
+        for each in active
+        if each.seen is not None
+    ]
+    grows = may_scale_up(state, state.backlog.proxies[waiting[0]])
+    for excluded in list_clusters_to_skip(selection, classes, group_cluster):
+        for capacity in list_capacities(selection, preemption, classes[0], taken, grows=grows):
+            spread = members.may_span_clusters
+            places = book_members(selection, classes, excluded, capacity, spread=spread)
+            if places is not None:
+                chosen = [NodeChoice(place.cluster, place.node) for place in places]
+                booked = dict(zip(waiting[:count], chosen, strict=True))
+                return GangOutcome(places=booked, starts=is_current and not active)
+    return GangOutcome(
+        fits=False, group_cluster=group_cluster, unplaced=tuple(classes), conflicts=taken
+    )
+
+
+def list_clusters_to_skip(
+    selection: ClusterSelector, classes: Sequence[EquivalenceClass], group_cluster: str
+) -> Iterator[set[str]]:
+    """Yield the clusters that each stage of the search skips (see `retry_order`)."""
+    clusters = set(selection.filter.clusters)
+    others = clusters - {group_cluster} if group_cluster else set()
+    # The members of a gang fail together, so the member with the most failures has a record of all
+    # of them.
+    oldest = max(classes, key=lambda pods: len(pods.key.tried))
+    for stage in list_search_stages(oldest):
+        yield (
+            others
+            if stage is oldest
+            else others | (clusters - set(selection.list_allowed_clusters(stage)))
+        )
+
+
+def list_capacities(
+    selection: ClusterSelector,
+    preemption: PreemptionPlanner,
+    first: EquivalenceClass,
+    taken: Sequence[tuple[str, NodeChoice]],
+    *,
+    grows: bool,
+) -> Iterator[GangCapacity[EquivalenceClass]]:
+    """Yield the free capacity, and then the capacity after preemption and after scaling up."""
+    yield FreeGangCapacity(selection, grows=False, taken=taken)
+    if preemption.may_preempt(first):
+        yield preemption
+    if selection.scale_up_selector and grows:
+        yield FreeGangCapacity(selection, grows=True, taken=taken)
+
+
+def book_members(
+    selection: ClusterSelector,
+    classes: Sequence[EquivalenceClass],
+    excluded: Collection[str],
+    capacity: GangCapacity[EquivalenceClass],
+    *,
+    spread: bool = False,
+) -> tuple[MemberPlacement, ...] | None:
+    """Book nodes for one pod of each class outside the excluded clusters, or return None."""
+    conflicts = Counter(pods.key.conflict for pods in classes)
+    # The preemption planner does not know which members conflict. At least rule out the clusters
+    # that would have too few nodes even if they were empty.
+    counts_nodes = isinstance(capacity, PreemptionPlanner) and not spread
+
+    def is_allowed(pods: EquivalenceClass, cluster: str) -> bool:
+        if cluster in excluded or not (counts_nodes and pods.key.conflict):
+            return cluster not in excluded
+        constraints = selection.runtime_classes.resolve(pods, cluster).constraints
+        nodes = selection.scores.list_nodes_with_room({}, constraints, cluster)
+        return len(nodes) >= conflicts[pods.key.conflict]
+
+    members = {
+        pods: GangMember(
+            shape=pods,
+            clusters=tuple(n for n in selection.list_allowed_clusters(pods) if is_allowed(pods, n)),
+            # Kubernetes rejects a request named `pods`, but the log can contain one.
+            has_exact_count=PODS not in pods.requests,
+        )
+        for pods in dict.fromkeys(classes)
+    }
+    if selection.limits.is_active:
+        resolve = selection.runtime_classes.resolve
+        capacity = LimitedGangCapacity(capacity, selection.limits, resolve)
+    return place_gang(
+        [members[pods] for pods in classes],
+        capacity,
+        spread=spread,
+        tries_second_order=selection.schema >= SCHEMA_WITH_RESERVATIONS,
+    )
+
+
+def book_in_other_cluster(
+    selection: ClusterSelector,
+    pods: Sequence[EquivalenceClass],
+    excluded: Collection[str],
+    capacity: GangCapacity[EquivalenceClass],
+) -> str:
+    """Book nodes for all pods in one cluster that is not `excluded`.
+
+    Returns:
+        The name of that cluster, or an empty string if the pods fit in no other cluster.
+    """
+    places = book_members(selection, pods, excluded, capacity)
+    return places[0].cluster if places else ""
+
+
+def mark_gang_start(state: State, outcome: GangOutcome, events: list[PodPlaced]) -> list[PodPlaced]:
+    """Return the placements of a group, with `gang` set if the gang starts with them."""
+    if not outcome.starts:
+        return events
+    members = state.backlog.queue.groups[state.backlog.proxies[events[0].uid].group_key]
+    # A member of a spread gang can move on its own, so it does not wait for the other delegates.
+    start = GangStart(
+        id=events[0].placement,
+        size=len(events),
+        at_ms=state.elapsed_ms,
+        gated=not members.may_span_clusters,
+    )
+    return [msgspec.structs.replace(event, gang=start) for event in events]
+
+
+def has_lost_member_before_start(active: Sequence[Placement]) -> bool:
+    """Return whether a gang has lost one of its first members, and can still be withdrawn."""
+    if any(each.started or each.is_bound_locally for each in active):
+        return False
+    starts = Counter(each.gang for each in active if each.gang is not None)
+    return any(count < start.size for start, count in starts.items())
+
+
+def choose_source_without_node(
+    state: State, selection: ClusterSelector, pods: EquivalenceClass, proxy: Proxy
+) -> NodeChoice | None:
+    """Return a local placement without a node for a group member that fits nowhere, if allowed.
+
+    The source's schedulers and autoscalers can then see the pod. Unlike a pod that only loses its
+    gate, the member has a placement, which keeps the rest of its group in the same cluster. A
+    member of an inferred group only loses its gate, so that its group can still go elsewhere.
+    """
+    if proxy.is_in_inferred_group:
+        return None
+    if not (proxy.can_be_held and proxy.can_run_locally and may_scale_up(state, proxy)):
+        return None
+    is_allowed = proxy.source in selection.list_allowed_clusters(pods)
+    return NodeChoice(proxy.source, "") if is_allowed else None
+
+
+def pin_to_group_cluster(pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
+    """Return a copy of the equivalence class that is pinned to the cluster of its pod group."""
+    if not cluster or pods.key.pin:
+        return pods
+    return EquivalenceClass(
+        pods.key._replace(pin=cluster, led=True), pods.requests, pods.constraints
+    )
+
+
+def mark_group_too_large(reasons: VerdictsByCluster) -> VerdictsByCluster:
+    """Return a member's verdicts with `Fits` replaced by `GroupTooLarge`."""
+    return {name: GroupTooLarge() if why == Fits() else why for name, why in reasons.items()}
+
+
+def list_active_placements(state: State, members: GroupMembers) -> list[Placement]:
+    """Return the placements of the members that run or are about to run, sorted by UID."""
+    uids = sorted(members.served.keys() - members.ended)
+    placements = (state.ledger.get_live_placement(uid) for uid in uids)
+    return [each for each in placements if each is not None and not each.deleting]
+
+
+def _count_placed_members(state: State, members: GroupMembers, active: Sequence[Placement]) -> int:
+    """Return the number of members that count toward the size of their group.
+
+    A member that has succeeded counts, because nothing replaces it. A member that has failed counts
+    only while other members run, so that the replacements of a whole gang start together.
+    """
+    if state.schema < SCHEMA_WITH_GUARANTEE:
+        return len(members.served)
+    running = sum(each.should_delegate_run for each in active)
+    ended = (state.ledger.get_latest_placement(uid) for uid in members.ended)
+    return running + sum(
+        each is None or _has_succeeded(each) or (running > 0 and not each.deleting)
+        for each in ended
+    )
+
+
+def _has_succeeded(placement: Placement) -> bool:
+    return placement.phase is Phase.SUCCEEDED or placement.end is End.SUCCEEDED
+
+
+def _find_group_cluster(state: State, members: GroupMembers, active: Sequence[Placement]) -> str:
+    """Return the target in which the most members of a group run, or "" if no member runs."""
+    if state.schema < SCHEMA_WITH_GUARANTEE:
+        active = list(filter(None, map(state.ledger.get_live_placement, members.declared)))
+    return choose_group_cluster(Counter(placement.target for placement in active))

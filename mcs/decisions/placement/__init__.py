@@ -1,0 +1,1 @@
+"""Places, defers and moves pods. These modules connect the other parts of the pipeline."""

@@ -1,0 +1,73 @@
+"""Builds the events that place or defer a pod."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from mcs.decisions.constraints.consent import NO_ACCESS, SourceAccess
+from mcs.decisions.evaluation.evaluator import NodeChoice
+from mcs.events.decisions import Excluded, PodDeferred, PodPlaced
+from mcs.names import format_placement_id
+from mcs.projections.equivalence import VerdictsByCluster, WaitingReasons
+from mcs.projections.proxy import Proxy
+
+MAX_DETAIL_LENGTH: Final = 2048
+"""The most characters of an exclusion's detail that a deferral records."""
+
+
+def build_pod_placed(
+    proxy: Proxy,
+    choice: NodeChoice,
+    delegate_name: str,
+    victims: tuple[str, ...] = (),
+    access: SourceAccess = NO_ACCESS,
+    *,
+    prefers_node: bool = False,
+    avoids: tuple[str, ...] = (),
+) -> PodPlaced:
+    """Build the decision to run a pod as the delegate `delegate_name`, preempting any `victims`."""
+    return PodPlaced(
+        placement=format_placement_id(proxy.uid, proxy.attempts + 1),
+        uid=proxy.uid,
+        source=proxy.source,
+        target=choice.target,
+        namespace=proxy.namespace,
+        name=proxy.name,
+        delegate=delegate_name,
+        digest=proxy.digest,
+        node=choice.node,
+        requests=proxy.requests,
+        victims=victims,
+        uses_source_services=access.services,
+        uses_source_identity=access.identity,
+        prefers_node=prefers_node,
+        avoids=avoids,
+    )
+
+
+def build_pod_deferred(proxy: Proxy, waiting: WaitingReasons) -> PodDeferred:
+    """Build the decision that a pod waits for the given reasons."""
+    return PodDeferred(
+        uid=proxy.uid,
+        source=proxy.source,
+        namespace=proxy.namespace,
+        name=proxy.name,
+        reasons=waiting.reasons,
+        group=waiting.group,
+    )
+
+
+def shorten_details(verdicts: VerdictsByCluster) -> VerdictsByCluster:
+    """Return the verdicts with each detail cut to `MAX_DETAIL_LENGTH`.
+
+    A detail can quote a name that a cluster has reported, such as the key of a taint. A faulty
+    cluster could otherwise make the deferral of another cluster's pod too large for the log.
+    """
+    shortened: VerdictsByCluster = {
+        cluster: msgspec.structs.replace(verdict, detail=verdict.detail[:MAX_DETAIL_LENGTH])
+        for cluster, verdict in verdicts.items()
+        if isinstance(verdict, Excluded) and len(verdict.detail) > MAX_DETAIL_LENGTH
+    }
+    return verdicts | shortened if shortened else verdicts

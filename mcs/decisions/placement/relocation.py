@@ -1,0 +1,252 @@
+"""Moves pods that cannot start in their target.
+
+The scheduler withdraws the delegate. Once that is gone, the pod is placed like any waiting pod. A
+withdrawn local pod is not deleted, but becomes a waiting proxy again.
+
+- A pod that may wait in its source cluster is always withdrawn, because the source may be able to
+  run the pod even if the scheduler sees no capacity there.
+- Any other pod stays if it fits in no other cluster, because its kubelet or kube-scheduler notices
+  within seconds when the cause is fixed.
+- A delegate that avoids nodes whose reservation has ended is withdrawn too, because its node
+  affinity cannot be changed.
+- Each attempt in a cluster gets twice as much time as the previous attempt in that cluster, so a
+  pod that is only slow to start eventually gets enough time.
+- A group that must share one cluster moves as a whole or not at all. For a gang of which some
+  members have already started, see `gang_recovery`.
+- A pod that has no node can also move to a cluster where it preempts other pods, or that scales up.
+- A pod that waits for a new node gets more time, unless an autoscaler refuses to add the node.
+
+Relocation runs after the waiting pods were placed, and uses the capacity that they left.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from mcs.decisions.capacity.scale_up import get_scale_up_timeout_s, may_scale_up
+from mcs.decisions.cycle_budget import CycleBudget
+from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.preemption import PreemptionPlanner
+from mcs.decisions.groups.gang_capacity import FreeGangCapacity
+from mcs.decisions.groups.gang_placement import GangCapacity
+from mcs.decisions.groups.gang_recovery import end_failed_gang_starts
+from mcs.decisions.groups.gang_scheduling import (
+    book_in_other_cluster,
+    choose_source_without_node,
+    list_active_placements,
+)
+from mcs.decisions.upkeep.withdrawals import build_withdrawal
+from mcs.events.decisions import PlacementWithdrawn, TerminationCause
+from mcs.events.frames import SCHEMA_WITH_GUARANTEE
+from mcs.names import format_virtual_node_name, is_virtual_node_name
+from mcs.projections.equivalence import EquivalenceClass
+from mcs.projections.placement import Placement, PlacementDesiredState
+from mcs.projections.proxy import Proxy
+from mcs.projections.state import State
+
+MAX_PODS: Final = 256
+"""The most overdue pods that a cycle examines. The next cycle continues with the following ones."""
+_MAX_DOUBLINGS: Final = 20
+_MAX_DETOUR_DOUBLINGS: Final = 4
+"""The lower limit for pods that may wait in their source, because each attempt holds the pod."""
+
+
+def relocate_stuck_pods(
+    state: State, selection: ClusterSelector, preemption: PreemptionPlanner, budget: CycleBudget
+) -> bool:
+    """Withdraw stuck delegates that may start elsewhere. Return False if the cycle is full."""
+    proxies, queue = state.backlog.proxies, state.backlog.queue
+    withdrawn_gangs = end_failed_gang_starts(state, selection, budget)
+    if withdrawn_gangs is None:
+        return False
+    done: set[str] = set()
+    # The kinds of stuck pods for which this cycle found no capacity in another cluster. Further
+    # pods of the same equivalence class in the same target are skipped without a new search.
+    unmovable: set[object] = set()
+    for placement in _find_candidates(state):
+        proxy = proxies[placement.uid]
+        if proxy.group_key in withdrawn_gangs or placement.gang_failure is not None:
+            continue
+        if _returns_to_source(state, proxy, placement):
+            if not budget.try_add_all_decisions(_build_withdrawals(state, [placement], "")):
+                return False
+            continue
+        lacks_node = placement.seen is not None and not placement.seen.node
+        grows = bool(state.inventory.get_pool_to_scale_up(placement.id)) or (
+            lacks_node and state.schema >= SCHEMA_WITH_GUARANTEE and may_scale_up(state, proxy)
+        )
+        key = (queue.compute_equivalence_class(proxy).key, placement.target, grows, lacks_node)
+        starts_over = _avoids_released_nodes(state, placement)
+        if placement.uid in done or (key in unmovable and not starts_over):
+            continue
+        moving = _list_moving_together(state, placement)
+        done.update(each.uid for each in moving)
+        if starts_over or not moving:
+            destination = placement.target if moving else ""
+        else:
+            selection.reserved.honor_reservations_ahead_of(proxy)
+            destination = _find_destination(
+                state, selection, preemption, placement, moving, grows=grows
+            )
+        if not destination:
+            unmovable.add(key)
+            continue
+        events = _build_withdrawals(state, moving, destination)
+        if events and not budget.try_add_all_decisions(events):
+            return False
+    return True
+
+
+def _find_destination(
+    state: State,
+    selection: ClusterSelector,
+    preemption: PreemptionPlanner,
+    placement: Placement,
+    moving: Sequence[Placement],
+    *,
+    grows: bool,
+) -> str:
+    """Return another cluster with room for a stuck pod and the pods that move with it, or ""."""
+    proxies, queue = state.backlog.proxies, state.backlog.queue
+    proxy = proxies[placement.uid]
+    # The members of a group of size 1 do not wait for each other, so room for one is enough.
+    stays_together = _only_stays_together(state, proxy)
+    needed = [placement] if stays_together else moving
+    classes = [queue.compute_equivalence_class(proxies[each.uid]) for each in needed]
+    capacities: list[GangCapacity[EquivalenceClass]] = [FreeGangCapacity(selection, grows=False)]
+    lacks_node = placement.seen is not None and not placement.seen.node
+    if lacks_node and not preemption.is_search_limit_reached:
+        capacities.append(preemption)
+    if grows:
+        capacities.append(FreeGangCapacity(selection, grows=True))
+    for capacity in capacities:
+        if cluster := book_in_other_cluster(selection, classes, (placement.target,), capacity):
+            return cluster
+    may_return = stays_together and _may_try_source(state, selection, proxy, placement)
+    return proxy.source if may_return else ""
+
+
+def _returns_to_source(state: State, proxy: Proxy, placement: Placement) -> bool:
+    """Return whether a stuck pod is withdrawn to wait in its source, even if it fits nowhere."""
+    if not proxy.may_wait_locally or placement.intent is not PlacementDesiredState.WANTED:
+        return False
+    if placement.runs_locally:
+        return not proxy.pinned_to
+    source = state.membership.members.get(proxy.source)
+    is_open = source is not None and not (source.cordoned or source.cordons.get(source.name))
+    return is_open and may_scale_up(state, proxy)
+
+
+def _avoids_released_nodes(state: State, placement: Placement) -> bool:
+    """Return whether a delegate without a node must stay off nodes that are no longer reserved."""
+    if not placement.avoids or placement.runs_locally or placement.seen is None:
+        return False
+    reserved = (node for each in state.node_reservations.values() for node in each.nodes)
+    names = {node.name for node in reserved if node.cluster == placement.target}
+    is_waiting = not placement.seen.node and placement.intent is PlacementDesiredState.WANTED
+    return is_waiting and not names.issuperset(placement.avoids)
+
+
+def _only_stays_together(state: State, proxy: Proxy) -> bool:
+    """Return whether a pod is in a group whose members do not have to start at the same time."""
+    if proxy.group is None or state.schema < SCHEMA_WITH_GUARANTEE:
+        return False
+    return state.backlog.queue.groups[proxy.group_key].size == 1
+
+
+def _may_try_source(
+    state: State, selection: ClusterSelector, proxy: Proxy, placement: Placement
+) -> bool:
+    """Return whether a stuck remote group member could wait for a node in its source instead."""
+    pods = state.backlog.queue.compute_equivalence_class(proxy)
+    is_remote = placement.target != proxy.source
+    return is_remote and choose_source_without_node(state, selection, pods, proxy) is not None
+
+
+def _build_withdrawals(
+    state: State, placements: Sequence[Placement], destination: str
+) -> list[PlacementWithdrawn]:
+    """Build the withdrawals that the placements still need in order to move to `destination`."""
+    events = []
+    for placement in placements:
+        # An older agent cannot hold a local pod, so it must bind the pod to the virtual node of the
+        # destination. The first schedulers did not name that node. A pod that one of them withdrew
+        # therefore gets a second withdrawal.
+        binds = placement.runs_locally and not state.backlog.proxies[placement.uid].can_be_held
+        if placement.intent is PlacementDesiredState.WANTED or (
+            binds and not is_virtual_node_name(placement.node)
+        ):
+            node = format_virtual_node_name(destination) if binds else ""
+            cause = TerminationCause.CANNOT_START
+            events.append(build_withdrawal(placement, cause, unstarted_only=True, node=node))
+    return events
+
+
+def _find_candidates(state: State) -> Iterator[Placement]:
+    """Yield the placements whose delegate has been unable to start for too long.
+
+    Placements that are already withdrawn come first, because they still need capacity elsewhere.
+    """
+    late: list[Placement] = []
+    for id in sorted(state.ledger.attention):
+        placement = state.ledger.placements[id]
+        # Skip placements that are not overdue yet. This check is cheap and runs before the others,
+        # because thousands of pods can be waiting for an autoscaler to add nodes.
+        if placement.intent is PlacementDesiredState.WANTED and not _is_late(state, placement):
+            continue
+        proxy = state.backlog.proxies.get(placement.uid)
+        if not placement.is_delegate_stuck or proxy is None or _is_leaving(state, proxy, placement):
+            continue
+        if placement.is_bound_locally:
+            continue
+        if placement.intent is PlacementDesiredState.WITHDRAWN_IF_UNSTARTED:
+            yield placement
+        elif placement.intent is PlacementDesiredState.WANTED:
+            late.append(placement)
+    begin = state.cycle * MAX_PODS % len(late) if len(late) > MAX_PODS else 0
+    yield from (late[begin:] + late[:begin])[:MAX_PODS]
+
+
+def _is_late(state: State, placement: Placement) -> bool:
+    """Return whether a placement's delegate has been stuck for longer than its time limit."""
+    scale_up_s = get_scale_up_timeout_s(state, placement)
+    timeout_ms = (scale_up_s or state.policy.stuck_after_s) * 1000
+    stuck_ms = state.elapsed_ms - placement.since_ms
+    if stuck_ms <= timeout_ms:
+        return False
+    if state.schema < SCHEMA_WITH_GUARANTEE:
+        return stuck_ms > timeout_ms << min(placement.attempt - 1, _MAX_DOUBLINGS)
+    proxy = state.backlog.proxies.get(placement.uid)
+    limit = _MAX_DOUBLINGS
+    if proxy is not None and proxy.may_wait_locally:
+        limit = 0 if scale_up_s else _MAX_DETOUR_DOUBLINGS
+    attempts = state.ledger.by_proxy[placement.uid].values()
+    earlier = sum(each.target == placement.target for each in attempts) - 1
+    return stuck_ms > timeout_ms << min(earlier, limit)
+
+
+def _is_leaving(state: State, proxy: Proxy, placement: Placement) -> bool:
+    """Return whether a pod is not worth moving because it is ending or its target is lost."""
+    target = state.membership.members.get(placement.target)
+    if target is None or target.lost:
+        return True
+    return proxy.may_need_cleanup or placement.deleting or placement.is_rejected_by_kubelet
+
+
+def _list_moving_together(state: State, placement: Placement) -> list[Placement]:
+    """Return the placements to move with this one, including itself.
+
+    The list is empty if a member of the pod's group cannot move.
+    """
+    proxy = state.backlog.proxies[placement.uid]
+    if proxy.group is None or state.backlog.queue.groups[proxy.group_key].may_span_clusters:
+        return [placement]
+    members = state.backlog.queue.groups[proxy.group_key]
+    if state.schema >= SCHEMA_WITH_GUARANTEE:
+        placements = list_active_placements(state, members)
+    else:
+        placements = list(
+            filter(None, map(state.ledger.get_live_placement, sorted(members.declared)))
+        )
+    return [] if any(each.started or each.is_bound_locally for each in placements) else placements

@@ -1,0 +1,151 @@
+"""Finds the facts and bookings on which a cluster's verdict is based, for `mcs why`.
+
+A fact is identified by a tuple such as `("node", "c1", "n1")`. The module `fact_sources` finds the
+latest message about each fact.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from mcs.decisions.capacity.node_fit import find_node_exclusion
+from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
+from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
+from mcs.names import format_placement_id
+from mcs.projections.proxy import Proxy
+from mcs.projections.state import State
+
+Fact = tuple[str, ...]
+_MAX_NODES = 5
+"""The most nodes that are listed when a filter excludes many."""
+
+
+class Booking(msgspec.Struct, frozen=True, kw_only=True):
+    """The capacity that is booked for a delegate which is not bound yet.
+
+    Attributes:
+        decision: The sequence of the placement's decision, or 0 if there is none yet.
+        ahead: Whether the pod is ahead in the queue, so that the same cycle places it first.
+    """
+
+    placement: str
+    namespace: str
+    name: str
+    node: str
+    requests: dict[str, int]
+    decision: int = 0
+    ahead: bool = False
+
+
+class FactsBehindVerdict(msgspec.Struct, frozen=True):
+    """The facts and bookings on which one cluster's verdict is based."""
+
+    facts: tuple[Fact, ...]
+    bookings: tuple[Booking, ...]
+
+
+def find_facts_behind_verdict(
+    state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, verdict: Verdict
+) -> FactsBehindVerdict:
+    """Return the facts and earlier bookings that explain a cluster's verdict on a pod.
+
+    The bookings of the current cycle are not included.
+    """
+    match verdict:
+        case Insufficient(source_limit=True):
+            return FactsBehindVerdict((("proxy", proxy.uid),), ())
+        case Excluded():
+            return FactsBehindVerdict(_list_exclusion_facts(state, proxy, cluster, verdict), ())
+        case Fits() | GroupTooLarge():
+            node = selection.compute_cluster_fit(proxy, cluster).node
+        case Insufficient(resource=resource):
+            node = find_node_with_most_free_capacity(state, selection, proxy, cluster, resource)
+    used = [
+        ("charge", key)
+        for key, charge in state.inventory.allocations.items()
+        if (charge.cluster, charge.node) == (cluster, node) and not charge.booking
+    ]
+    return FactsBehindVerdict((("node", cluster, node), *used), _list_bookings(state, cluster))
+
+
+def build_booking_for_pod_ahead(proxy: Proxy, node: str) -> Booking:
+    """Return the booking that a pod further ahead in the queue will make on a node."""
+    return Booking(
+        placement=format_placement_id(proxy.uid, proxy.attempts + 1),
+        namespace=proxy.namespace,
+        name=proxy.name,
+        node=node,
+        requests=proxy.requests,
+        ahead=True,
+    )
+
+
+def find_node_with_most_free_capacity(
+    state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str
+) -> str:
+    """Return the eligible node that has the largest free amount of a resource, or "" if none.
+
+    Ties go to the first name.
+    """
+    free = get_free_capacity_by_node(state, selection, proxy, cluster, resource)
+    return min(free, key=lambda name: (-free[name], name), default="")
+
+
+def get_free_capacity_by_node(
+    state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str
+) -> dict[str, int]:
+    """Return the free amount of a resource on each eligible node."""
+    proxy = resolve_runtime_class(state, proxy, cluster)
+    return {
+        name: node.allocatable.get(resource, 0)
+        - selection.scores.get_used_resources(cluster, name).get(resource, 0)
+        for name, node in state.inventory.nodes.get(cluster, {}).items()
+        if not find_node_exclusion(proxy.constraints, node)
+    }
+
+
+def _list_bookings(state: State, cluster: str) -> tuple[Booking, ...]:
+    """Return all bookings in a cluster, in the order of their decisions."""
+    bookings = []
+    for id, charge in state.inventory.allocations.items():
+        placement = state.ledger.placements.get(id)
+        if charge.booking and charge.cluster == cluster and placement is not None:
+            booking = Booking(
+                placement=id,
+                namespace=placement.namespace,
+                name=placement.name,
+                node=charge.node,
+                requests=charge.requests,
+                decision=placement.decided,
+            )
+            bookings.append(booking)
+    return tuple(sorted(bookings, key=lambda booking: (booking.decision, booking.placement)))
+
+
+def _list_exclusion_facts(
+    state: State, proxy: Proxy, cluster: str, excluded: Excluded
+) -> tuple[Fact, ...]:
+    """Return the facts that cause the filters to exclude a cluster."""
+    pod, joined, capacity = ("proxy", proxy.uid), ("joined", cluster), ("capacity", cluster)
+    table: dict[Exclusion, tuple[Fact, ...]] = {
+        Exclusion.CLUSTER_LOST: (("lost", cluster),),
+        Exclusion.AGENT_STOPPED: (("left", cluster),),
+        Exclusion.CLUSTER_CORDONED: (("cordon", cluster),),
+        Exclusion.VIRTUAL_NODE_CORDONED: (("virtual", proxy.source, cluster),),
+        Exclusion.CAPACITY_UNKNOWN: (joined, capacity),
+        Exclusion.NO_NODES: (capacity,),
+        Exclusion.NO_SUCH_TARGET: (pod, joined),
+    }
+    if excluded.reason in table:
+        return table[excluded.reason]
+    if excluded.reason is Exclusion.BACKOFF:
+        tried = [each for each in state.ledger.list_attempts(proxy.uid) if each.target == cluster]
+        return (("charge", tried[-1].id),) if tried else ()
+    proxy = resolve_runtime_class(state, proxy, cluster)
+    nodes = [
+        ("node", cluster, name)
+        for name, node in state.inventory.nodes.get(cluster, {}).items()
+        if find_node_exclusion(proxy.constraints, node) == excluded
+    ]
+    return (pod, *nodes[:_MAX_NODES])

@@ -1,0 +1,1 @@
+"""Determines which waiting pods a cycle tries, and in which order."""

@@ -1,0 +1,1 @@
+"""The decisions that need no capacity: withdrawals, updates of delegates, and compaction."""

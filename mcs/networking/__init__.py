@@ -1,0 +1,1 @@
+"""The rules for alias Services, stand-in pods, open Services and NetworkPolicies."""

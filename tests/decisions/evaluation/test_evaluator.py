@@ -1,0 +1,181 @@
+"""Choices and verdicts reflect the state and the reservations."""
+
+import pytest
+
+from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Preference, Requirement
+from mcs.events.decisions import Fits, Insufficient, Policy
+from mcs.quantities import MAX_AMOUNT
+from tests.decisions.kernels import KERNELS, use
+from tests.log_builder import World, excluded, node, pod, proxy
+
+BIG = {"cpu": 300}
+
+
+def world(*events, score="most-replicas"):
+    made = World(Policy(score=score))
+    made.join("c1", node(cpu=600))
+    made.join("c2", node(cpu=900), node("n2", cpu=900))
+    made.proxies("c1", *(events or [proxy(requests=BIG)]))
+    return made
+
+
+def line(made):
+    (found,) = made.state.backlog.queue.classes.values()
+    return found
+
+
+def places(choosing, pods, count):
+    """Return the choices for this many pods of an equivalence class."""
+    found = []
+    for _ in range(count):
+        found.append(choosing.choose(pods))
+        if found[-1] is not None:
+            choosing.book(found[-1], pods.requests)
+    return found
+
+
+def test_each_pod_goes_to_the_cluster_that_fits_most_replicas_until_all_are_full():
+    made = world()
+    one, n1, n2 = NodeChoice("c1", "n1"), NodeChoice("c2", "n1"), NodeChoice("c2", "n2")
+
+    found = places(ClusterSelector(made.state), line(made), 9)
+    assert found == [n1, n2, n1, n2, one, n1, one, n2, None]
+
+
+def test_the_cluster_selector_can_be_restricted_to_a_given_list_of_clusters():
+    made = world()
+    choosing = ClusterSelector(made.state)
+
+    assert choosing.choose(line(made), ["c1"]) == NodeChoice("c1", "n1")
+    assert choosing.choose(line(made), []) is None
+    assert choosing.choose(line(made)).target == "c2"
+
+
+def test_undone_reservations_free_their_capacity():
+    made = world()
+    choosing = ClusterSelector(made.state)
+    before = [choosing.count_replicas(line(made), name) for name in ("c1", "c2")]
+    booked = [each for each in places(choosing, line(made), 9) if each is not None]
+    assert [choosing.count_replicas(line(made), name) for name in ("c1", "c2")] == [0, 0]
+    for choice in booked:
+        choosing.cancel_booking(choice, BIG)
+
+    assert [choosing.count_replicas(line(made), name) for name in ("c1", "c2")] == before == [2, 6]
+
+
+@pytest.mark.parametrize("score", ["most-replicas", "cheapest"])
+def test_a_full_preferred_cluster_is_chosen_again_after_a_reservation_in_it_is_canceled(score):
+    there = Requirement(key="zone", operator="In", values=("a",))
+    preferred = (Preference(weight=100, term=NodeSelectorTerm(labels=(there,))),)
+    made = world(proxy(requests=BIG, constraints=Constraints(preferred=preferred)), score=score)
+    made.join("c3", node(cpu=300, labels={"zone": "a"}))
+    choosing, full = ClusterSelector(made.state), NodeChoice("c3", "n1")
+    choosing.book(full, BIG)
+    assert choosing.choose(line(made)).target != "c3"
+    choosing.cancel_booking(full, BIG)
+
+    assert choosing.choose(line(made)) == full
+
+
+@pytest.mark.parametrize("kernel", KERNELS)
+def test_a_preferred_node_affinity_with_the_maximum_weight_selects_the_matching_cluster(
+    kernel, monkeypatch
+):
+    use(monkeypatch, kernel)
+    there = NodeSelectorTerm(labels=(Requirement(key="zone", operator="In", values=("a",)),))
+    preferred = (Preference(weight=MAX_AMOUNT, term=there),) * 2
+    made = world(proxy(requests=BIG, constraints=Constraints(preferred=preferred)))
+    made.join("c3", node(cpu=600, labels={"zone": "a"}))
+
+    found = places(ClusterSelector(made.state), line(made), 3)
+    assert [choice.target for choice in found] == ["c3", "c3", "c2"]
+
+
+def test_reservations_in_an_isolated_cluster_selector_do_not_affect_other_selectors():
+    made = world()
+    choosing, apart = ClusterSelector(made.state), ClusterSelector(made.state, apart=True)
+    places(choosing, line(made), 3)
+    places(apart, line(made), 9)
+
+    assert sum(choosing.count_replicas(line(made), name) for name in ("c1", "c2")) == 5
+    assert made.state.inventory.cache is choosing.scores
+
+
+def test_a_new_cluster_selector_does_not_see_the_reservations_of_the_previous_selector():
+    made = world()
+    places(ClusterSelector(made.state), line(made), 9)
+
+    assert ClusterSelector(made.state).choose(line(made)) == NodeChoice("c2", "n1")
+
+
+@pytest.mark.parametrize("score", ["most-replicas", "binpack", "prefer:c1"])
+def test_the_chosen_cluster_has_the_best_score_among_those_where_the_pod_fits(score):
+    made = world(score=score)
+    choosing = ClusterSelector(made.state)
+    ranking = choosing.score_clusters(line(made))
+    assert set(ranking) == {"c1", "c2"}
+    assert choosing.choose(line(made)).target == max(ranking, key=lambda n: (ranking[n], n == "c1"))
+    places(choosing, line(made), 9)
+
+    assert choosing.score_clusters(line(made)) == {}
+
+
+def test_verdicts_take_reservations_into_account():
+    made = world()
+    choosing = ClusterSelector(made.state)
+    assert choosing.get_verdicts(line(made)) == {"c1": Fits(), "c2": Fits()}
+    places(choosing, line(made), 9)
+    reasons = choosing.get_verdicts(line(made))
+
+    assert reasons == {"c1": Insufficient(resource="cpu"), "c2": Insufficient(resource="cpu")}
+    assert choosing.get_verdicts(line(made)) is reasons  # no change, so no cluster is evaluated
+
+
+def test_verdicts_reflect_changes_between_cycles():
+    made = world(proxy(requests={"cpu": 5000}))
+    assert ClusterSelector(made.state).get_verdicts(line(made))["c2"] == Insufficient(
+        resource="cpu", exceeds_nodes=True
+    )
+    made.capacity("c2", node(cpu=9000))
+    assert ClusterSelector(made.state).get_verdicts(line(made))["c2"] == Fits()
+    made.state.membership.members["c2"].lost = True
+
+    assert ClusterSelector(made.state).get_verdicts(line(made))["c2"] == excluded("cluster-lost")
+
+
+def test_a_pod_pinned_to_an_unknown_cluster_gets_the_verdict_no_such_target_cluster():
+    made = world(proxy(requests=BIG, pinned_to="c9"))
+    reasons = ClusterSelector(made.state).get_verdicts(line(made))
+
+    assert reasons["c9"] == excluded("no-such-target-cluster")
+    assert reasons["c1"] == excluded("pinned-elsewhere", "c9")
+    assert ClusterSelector(made.state).list_allowed_clusters(line(made)) == ()
+
+
+def test_the_cluster_selectors_version_changes_when_capacity_pods_cordons_or_the_policy_change():
+    made = world()
+
+    def stands():
+        return ClusterSelector(made.state).get_cache_key(made.state)
+
+    seen = [stands()]
+    assert stands() == seen[0]
+    for change in (
+        lambda: made.capacity("c1", pod("p", "n1", 5)),
+        lambda: made.proxies("c1", proxy("u2", requests=BIG)),
+        lambda: setattr(made.state.membership.members["c1"], "cordoned", True),
+        lambda: setattr(made.state, "policy", Policy(score="binpack")),
+    ):
+        change()
+        seen.append(stands())
+        assert seen.count(seen[-1]) == 1
+
+
+def test_without_target_clusters_no_pod_is_placed():
+    made = world()
+    alone = World()
+    alone.join("c1", roles=("source",))
+
+    assert ClusterSelector(alone.state).choose(line(made)) is None
+    assert ClusterSelector(alone.state).get_verdicts(line(made)) == {}
