@@ -13,12 +13,12 @@ from random import Random
 from typing import Final
 
 from mcs.errors import ClusterError, NotFound
+from mcs.events.features import get_features
 from mcs.events.frames import SCHEMA
 from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, NODES, PODS, PRIORITY_CLASSES, SECRETS, Pod
 from mcs.kubernetes.pods.tolerations import NOT_READY_TAINT
 from mcs.names import OPEN_NAMESPACE, Keys
 from mcs.ports import Clock, Cluster
-from mcs.projections.tables import SCHEMA_WITH_LOCAL_PODS
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.autoscaler import Autoscaler, SimulatedNodePool
@@ -101,7 +101,7 @@ class SimulatedCluster:
         its source cluster.
         """
         local_cluster = (
-            self.name if "target" in self.plan.roles and schema >= SCHEMA_WITH_LOCAL_PODS else ""
+            self.name if "target" in self.plan.roles and get_features(schema).local_pods else ""
         )
         self.api.mutators[:] = [_prioritize, build_proxy_mutator(self._keys, home=local_cluster)]
 

@@ -18,21 +18,10 @@ from mcs.events.observations import Observation
 SCHEMA: Final = 11
 """The version of the event schema that this version of mcs writes."""
 
-SCHEMA_WITH_STABLE_PAUSES: Final = 11
-"""The schema version since which every cycle evaluates the pods whose reservation is paused."""
-
-SCHEMA_WITH_RESERVATIONS: Final = 9
-"""The schema version that added node reservations and the packing of accelerators."""
-
-SCHEMA_WITH_RELAYS: Final = 8
-"""The schema version that added relays, inferred groups and limits for each source."""
-
+# Earlier releases defined these names, which must stay importable. Use `get_features` instead.
 SCHEMA_WITH_GUARANTEE: Final = 7
-"""The schema version since which an elected pod starts whenever an ordinary pod would start.
-
-The scheduling rules that came with this version apply only while it is active, so that the cycles
-of earlier versions can still be recomputed.
-"""
+SCHEMA_WITH_RELAYS: Final = 8
+SCHEMA_WITH_RESERVATIONS: Final = 9
 
 FRAME_BYTES: Final = 256 * 1024
 """The size limit of a frame. Only a frame with a single event may exceed it."""

@@ -24,7 +24,8 @@ from mcs.events.decisions import (
     PolicyActivated,
 )
 from mcs.events.event import EventPart, LogPosition
-from mcs.events.frames import SCHEMA, SCHEMA_WITH_GUARANTEE, DecisionFrame
+from mcs.events.features import get_features
+from mcs.events.frames import SCHEMA, DecisionFrame
 from mcs.log.consumer import StreamConsumer
 from mcs.log.ranges import read_message_range
 from mcs.ports import EventLog, StoredMessage, Stream
@@ -92,7 +93,7 @@ class ClusterStatus:
     @property
     def supports_ungated_pods(self) -> bool:
         """Whether the active scheduler, if there is one, knows that a source can bind a proxy."""
-        return not self.schema or self.schema >= SCHEMA_WITH_GUARANTEE
+        return not self.schema or get_features(self.schema).ungated_pods
 
     def subscribe(self, listener: ClusterStatusListener) -> None:
         """Call `listener` for every future change of a cluster's status."""

@@ -18,12 +18,6 @@ import msgspec
 from mcs.names import PROSPECTIVE_NODE_PREFIX
 from mcs.projections.proxy import Backoff
 
-SCHEMA_WITH_DELAYS: Final = 2
-"""The schema version that added the event `delegate.delayed`.
-
-An older scheduler decides without that event. The event therefore has no effect while such a
-scheduler is active, so that its cycles can be recomputed.
-"""
 _MAX_REASON: Final = 200
 """The length limit of a reason, which is repeated in the decision about every waiting pod."""
 

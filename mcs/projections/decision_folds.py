@@ -27,9 +27,9 @@ from mcs.events.decisions import (
     TerminationCause,
 )
 from mcs.names import VIRTUAL_NODE_PREFIX
-from mcs.projections.backoff import SCHEMA_WITH_DELAYS, NodePoolBackoffKey
+from mcs.projections.backoff import NodePoolBackoffKey
 from mcs.projections.failed_gangs import record_gang_failure
-from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, ProjectionTables
+from mcs.projections.tables import ProjectionTables
 
 
 def fold_decisions(state: ProjectionTables, events: Iterable[Decision], sequence: int) -> None:
@@ -148,8 +148,8 @@ def _activate(state: ProjectionTables, event: PolicyActivated) -> None:
     state.schema = event.schema
     # After a rollback to an older scheduler, drop the parts of the state that the older version
     # does not track, so that both versions compute the same digest.
-    if event.schema < SCHEMA_WITH_DELAYS:
+    if not state.features.delayed_delegates:
         state.rests.known.clear()
         state.ledger.clear_creation_errors()
-    if event.schema < SCHEMA_WITH_AUTOSCALING:
+    if not state.features.autoscaling:
         state.inventory.prospects.remove_cluster("")

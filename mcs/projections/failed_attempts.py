@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.kubernetes.status.delegate_start import find_permanent_refusal
 from mcs.projections.placement import Placement
 from mcs.projections.proxy import FOREVER_MS, Proxy
@@ -20,7 +19,7 @@ def record_failed_attempt(state: ProjectionTables, placement: Placement, namespa
         *(placement.uid, placement.target, reason, first_ms, longest_ms),
         known_objects=state.objects.get_last_change_sequence(placement.target, namespace),
     )
-    if proxy is None or state.schema < SCHEMA_WITH_GUARANTEE:
+    if proxy is None or not state.features.retry_order:
         return
     backoff = proxy.backoff[placement.target]
     backoff.attempt = placement.attempt

@@ -11,7 +11,8 @@ from typing import Any, Final, assert_never
 
 from mcs.errors import BadName
 from mcs.events import subjects
-from mcs.events.frames import SCHEMA_WITH_GUARANTEE, SCHEMA_WITH_RESERVATIONS, ObservationFrame
+from mcs.events.features import get_features
+from mcs.events.frames import ObservationFrame
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
 from mcs.events.observations import (
     ClusterHeartbeat,
@@ -41,14 +42,14 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.names import split_placement_id
-from mcs.projections.backoff import SCHEMA_WITH_DELAYS, NodePoolBackoffKey, TargetBackoffKey
+from mcs.projections.backoff import NodePoolBackoffKey, TargetBackoffKey
 from mcs.projections.failed_attempts import record_failed_attempt
 from mcs.projections.failed_gangs import inherit_gang_failures
 from mcs.projections.group_runs import choose_run, join_run
 from mcs.projections.ledger import DelegateEvent
 from mcs.projections.placement import ENDED, Placement
 from mcs.projections.prospective_nodes import is_prospective_node
-from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, SCHEMA_WITH_LOCAL_PODS, ProjectionTables
+from mcs.projections.tables import ProjectionTables
 
 ProxyEvent = ProxyObserved | ProxyDeleting | ProxyGone
 Fold = Callable[[ProjectionTables, ObservationFrame, int, Any], str | None]
@@ -60,7 +61,7 @@ def _fold_node(
     # Kubernetes allows no such names, and the scheduler would mistake them for "no node" or for a
     # node that an autoscaler can add.
     is_ambiguous = not event.name or is_prospective_node(event.name)
-    if is_ambiguous and state.schema >= SCHEMA_WITH_RESERVATIONS:
+    if is_ambiguous and state.features.checked_node_names:
         return "invalid node name"
     state.inventory.observe_node(frame.cluster, event, resync)
     return None
@@ -75,7 +76,7 @@ def _fold_node_gone(
 def _fold_pool(
     state: ProjectionTables, frame: ObservationFrame, resync: int, event: NodePoolObserved
 ) -> None:
-    if state.schema >= SCHEMA_WITH_AUTOSCALING:
+    if state.features.autoscaling:
         state.inventory.prospects.observe(frame.cluster, event, resync)
 
 
@@ -157,9 +158,8 @@ def _fold_resync_completed(
         state.inventory.remove_unlisted(source, resync)
         state.objects.remove_unlisted(source, resync)
     elif channel == subjects.PROXY:
-        state.backlog.complete_resync(
-            source, resync, outdated=frame.schema < SCHEMA_WITH_LOCAL_PODS <= state.schema
-        )
+        omits_local_pods = state.features.local_pods and not get_features(frame.schema).local_pods
+        state.backlog.complete_resync(source, resync, outdated=omits_local_pods)
 
 
 def _ignore(*_: object) -> None:
@@ -180,7 +180,7 @@ def _fold_proxy(
             # An agent omits the pod's digest when it reports a pod that already runs in its source
             # cluster.
             runs_locally = not (event.digest or event.problem or event.ended)
-            if proxy is None and runs_locally and state.schema >= SCHEMA_WITH_LOCAL_PODS:
+            if proxy is None and runs_locally and state.features.local_pods:
                 # The pod already runs in its source cluster, but the state has no record of it.
                 # This happens after a temporary downgrade to an older agent, which does not report
                 # local pods. Ignore the report, because otherwise the scheduler would place the
@@ -201,10 +201,10 @@ def _observe_proxy(
 ) -> None:
     """Add or update a proxy, and assign a new member of a pod group to a run of that group."""
     backlog, group, run = state.backlog, event.group, None
-    if group and event.uid not in backlog.proxies and state.schema >= SCHEMA_WITH_GUARANTEE:
+    if group and event.uid not in backlog.proxies and state.features.group_runs:
         name = (frame.cluster, event.namespace, group.name)
         run = choose_run(backlog.queue.runs.get(name, {}), group)
-    can_be_held = min(frame.schema, state.schema) >= SCHEMA_WITH_GUARANTEE
+    can_be_held = get_features(min(frame.schema, state.schema)).ungated_pods
     backlog.observe(frame.cluster, event, resync, can_be_held=can_be_held)
     if run is not None:
         inherit_gang_failures(state, backlog.proxies[event.uid])
@@ -220,7 +220,7 @@ def _fold_delegate(
         return _fold_unknown_delegate(state, target, event)
     if target != known.target or frame.channel != subjects.delegate_channel(known.source):
         return "delegate of another cluster, or on another channel"
-    if state.schema < SCHEMA_WITH_DELAYS and isinstance(event, DelegateDelayed):
+    if not state.features.delayed_delegates and isinstance(event, DelegateDelayed):
         return None
     if state.rests.known and known.seen is None and isinstance(event, DelegateObserved):
         state.rests.end(TargetBackoffKey(target, known.source, known.namespace))

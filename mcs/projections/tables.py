@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from mcs.events.decisions import NodesReserved, Policy
 from mcs.events.event import LogPosition
-from mcs.events.frames import SCHEMA_WITH_GUARANTEE, SCHEMA_WITH_RELAYS, SCHEMA_WITH_RESERVATIONS
+from mcs.events.features import SCHEMAS_WITH_NEW_STATE, SchemaFeatures, get_features
 from mcs.projections.backlog import ProxyTable
 from mcs.projections.backoff import BackoffTable, NodePoolBackoffKey, TargetBackoffKey
 from mcs.projections.compaction import CompactionProgress
@@ -16,23 +14,6 @@ from mcs.projections.membership import Membership
 from mcs.projections.objects import ReferencedObjects
 from mcs.projections.proxy import Backoff
 from mcs.projections.run_history import RunHistory
-
-SCHEMA_WITH_LOCAL_PODS: Final = 3
-"""The schema version that added local pods, which run in their source without a delegate."""
-
-SCHEMA_WITH_AUTOSCALING: Final = 4
-"""The schema version that added prospective nodes."""
-
-SCHEMA_WITH_PRIORITIES: Final = 5
-"""The schema version that added the priorities of running pods and of PriorityClasses."""
-
-_SCHEMAS_WITH_NEW_STATE: Final = (
-    SCHEMA_WITH_AUTOSCALING,
-    SCHEMA_WITH_PRIORITIES,
-    SCHEMA_WITH_GUARANTEE,
-    SCHEMA_WITH_RELAYS,
-    SCHEMA_WITH_RESERVATIONS,
-)
 
 
 class ProjectionTables:
@@ -74,6 +55,11 @@ class ProjectionTables:
         self.observed = LogPosition()
         self.decided = LogPosition()
 
+    @property
+    def features(self) -> SchemaFeatures:
+        """The switches of the activated schema version."""
+        return get_features(self.schema)
+
     def back_off(self, key: TargetBackoffKey | NodePoolBackoffKey, reason: str) -> None:
         """Back off a target or node pool that failed to start a pod."""
         # The scheduler withdraws a pod that has not started after `stuck_after_s`. If the back-off
@@ -85,7 +71,7 @@ class ProjectionTables:
 
     def is_schema_outdated(self, schema: int) -> bool:
         """Return whether the log has events that a scheduler of this schema cannot understand."""
-        if schema < SCHEMA_WITH_LOCAL_PODS:
-            return self.outdated or self.schema >= SCHEMA_WITH_LOCAL_PODS
-        lacks = any(schema < each <= self.schema for each in _SCHEMAS_WITH_NEW_STATE)
+        if not get_features(schema).local_pods:
+            return self.outdated or self.features.local_pods
+        lacks = any(schema < each <= self.schema for each in SCHEMAS_WITH_NEW_STATE)
         return lacks or (self.outdated and schema == self.schema)

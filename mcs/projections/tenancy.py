@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from mcs.events.frames import SCHEMA_WITH_RELAYS
 from mcs.events.tenancy import (
     NAMESPACE_NAME,
     NO_RULE,
@@ -19,7 +18,7 @@ from mcs.projections.tables import ProjectionTables
 
 def get_source_rule(state: ProjectionTables, target: str, source: str) -> ReportedSourceRule:
     """Return what a target allows a source. No rule applies to the target's own pods."""
-    if source == target or state.schema < SCHEMA_WITH_RELAYS:
+    if source == target or not state.features.tenancy:
         return NO_RULE
     objects = state.objects
     value = objects.get(target, TENANCY_POLICY, source) or objects.get(
@@ -31,7 +30,7 @@ def get_source_rule(state: ProjectionTables, target: str, source: str) -> Report
 def get_taken_name(state: ProjectionTables, target: str, namespace: str) -> TakenName | None:
     """Return the facts about a namespace name, or None if the target has not reported the name."""
     value = state.objects.get(target, NAMESPACE_NAME, namespace, TAKEN_NAMES_SCOPE)
-    return None if value is None or state.schema < SCHEMA_WITH_RELAYS else parse_taken_name(value)
+    return None if value is None or not state.features.tenancy else parse_taken_name(value)
 
 
 def count_created_namespaces(state: ProjectionTables, target: str, source: str) -> int:

@@ -14,7 +14,6 @@ from collections.abc import Collection, Iterable
 import msgspec
 
 from mcs.accelerators import list_accelerators
-from mcs.events.frames import SCHEMA_WITH_RELAYS
 from mcs.projections.listeners import PlacementListener
 from mcs.projections.placement import Placement
 from mcs.projections.state import State
@@ -106,7 +105,7 @@ class UsageMeter(PlacementListener):
     def _follow_resize(self, state: State, placement: Placement) -> None:
         """Meter a placement with its delegate's CPU and memory, if its proxy has been resized."""
         proxy, seen = state.backlog.proxies.get(placement.uid), placement.seen
-        if state.schema < SCHEMA_WITH_RELAYS or proxy is None or seen is None or not seen.node:
+        if not state.features.metered_resizes or proxy is None or seen is None or not seen.node:
             return
         held, requests = self._holding[placement.id], placement.requests
         for name in (CPU, MEMORY):

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
 from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.events.decisions import Insufficient, Verdict
-from mcs.events.frames import SCHEMA_WITH_RESERVATIONS
 from mcs.projections.equivalence import VerdictsByCluster
 from mcs.projections.nodes import NodeState
 from mcs.projections.proxy import Proxy
@@ -51,7 +50,7 @@ def correct_older_verdicts(
     memory in a cluster that has no GPUs. Use the result only for sentences. Programs read the
     verdicts in JSON output, which must stay the same for a stored log.
     """
-    if state.schema >= SCHEMA_WITH_RESERVATIONS:
+    if state.features.oversized_verdicts:
         return verdicts
     return {name: _correct_verdict(state, proxy, name, each) for name, each in verdicts.items()}
 

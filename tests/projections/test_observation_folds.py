@@ -16,8 +16,9 @@ from mcs.events.observations import (
     ProxyGone,
 )
 from mcs.projections.observation_folds import OBSERVATION_FOLDS
-from mcs.projections.tables import SCHEMA_WITH_LOCAL_PODS
 from tests.log_builder import World, delegate, node, pod, pods, proxy
+
+SCHEMA_WITH_LOCAL_PODS = 3
 
 
 def test_no_eviction_is_decided_if_both_the_delegate_and_its_proxy_are_already_gone():

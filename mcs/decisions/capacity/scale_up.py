@@ -6,7 +6,6 @@ from typing import Final
 
 import numpy as np
 
-from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.events.node_pools import NODE_PROVISION_TIMEOUT_S
 from mcs.events.object_values import find_default_class_name
 from mcs.projections.placement import Placement
@@ -75,6 +74,6 @@ def get_scale_up_timeout_s(state: State, placement: Placement) -> int:
     seen = placement.seen
     if seen is None or seen.refused:
         return 0
-    if seen.awaits_node and not seen.node and state.schema >= SCHEMA_WITH_GUARANTEE:
+    if seen.awaits_node and not seen.node and state.features.unplanned_scale_ups:
         return max(state.policy.grow_within_s, NODE_PROVISION_TIMEOUT_S)
     return state.policy.grow_within_s if state.inventory.get_pool_to_scale_up(placement.id) else 0

@@ -12,7 +12,6 @@ from typing import Final
 import msgspec
 
 from mcs.events.constraints import Constraints, Dependency
-from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.events.object_values import ReportedRuntimeClass, parse_runtime_class
 from mcs.kubernetes.objects.dependencies import RUNTIME_CLASS
 from mcs.projections.equivalence import EquivalenceClass
@@ -67,7 +66,7 @@ def resolve_runtime_class(state: State, proxy: Proxy, cluster: str) -> Proxy:
 def _find_class(state: State, needs: Iterable[Dependency], cluster: str) -> str | None:
     """Return the reported value of a pod's RuntimeClass in a cluster, or None if there is none."""
     for needed in needs:
-        if needed.kind == RUNTIME_CLASS and state.schema >= SCHEMA_WITH_GUARANTEE:
+        if needed.kind == RUNTIME_CLASS and state.features.runtime_classes:
             return state.objects.get(cluster, RUNTIME_CLASS, needed.name)
     return None
 

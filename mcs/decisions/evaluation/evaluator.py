@@ -37,7 +37,6 @@ from mcs.decisions.policies.registry import parse_policy_or_default
 from mcs.decisions.policies.sums import ReplicaScoreFormula, to_replica_score_formula
 from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement
 from mcs.events.decisions import Excluded, Exclusion, Fits
-from mcs.events.frames import SCHEMA_WITH_RESERVATIONS
 from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
 from mcs.projections.nodes import NodeTable
@@ -89,7 +88,7 @@ class ClusterSelector:
             ClusterScores(table, clusters) if apart else ClusterScores.from_cache(table, clusters)
         )
         self._state, self._apart = state, apart
-        self.schema = state.schema
+        self.features = state.features
         self.runtime_classes = RuntimeClassResolver(state)
         self._has_prospective_nodes = table is state.inventory.prospects
         # The result of `list_unmet_priority_cutoffs` for each PriorityClass name.
@@ -110,7 +109,7 @@ class ClusterSelector:
         self._packing_policy = None if table.packs else to_packing_policy(self._policy)
         self.scores.set_rules(
             packs_accelerators=self._packing_policy is not None,
-            names_unmet_requests=state.schema >= SCHEMA_WITH_RESERVATIONS,
+            names_unmet_requests=state.features.oversized_verdicts,
         )
         self.reserved = ReservedCapacity(state, self.scores, self.limits, self.prepared.clear)
 

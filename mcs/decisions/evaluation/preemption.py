@@ -24,7 +24,6 @@ from mcs.decisions.capacity.node_fit import DEFAULT_PODS, find_node_exclusion
 from mcs.decisions.constraints.runtime_classes import RuntimeClassResolver
 from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
 from mcs.events.constraints import Dependency
-from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.events.object_values import ReportedPriorityClass
 from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
 from mcs.kubernetes.objects.devices import select_device_requests
@@ -292,7 +291,7 @@ class PreemptionPlanner:
         on_node = self._get_candidates(cluster).get(name, ())
         lower = [each for each in on_node if each.priority < priority]
         devices = {*select_device_requests(required), *(required.keys() & node.dra_resources)}
-        if devices and self._state.schema >= SCHEMA_WITH_GUARANTEE:
+        if devices and self._state.features.unpreemptible_devices:
             kept = dict.fromkeys(devices, 0)
             lower = [each._replace(requests=each.requests | kept) for each in lower]
         return free, lower

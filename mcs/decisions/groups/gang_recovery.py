@@ -34,7 +34,6 @@ from mcs.decisions.groups.gang_scheduling import (
 )
 from mcs.decisions.upkeep.withdrawals import build_withdrawal
 from mcs.events.decisions import PlacementWithdrawn, TerminationCause
-from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.events.groups import GangFailure, GangStart
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.groups import GroupKey, GroupMembers
@@ -78,7 +77,7 @@ def end_failed_gang_starts(
         The gangs that were withdrawn, or None if the cycle is full.
     """
     ended: set[GroupKey] = set()
-    if state.schema < SCHEMA_WITH_GUARANTEE or not state.backlog.queue.groups:
+    if not state.features.group_runs or not state.backlog.queue.groups:
         return ended
     for key in sorted(set(_find_troubled_gangs(state))):
         gang = _inspect(state, state.backlog.queue.groups[key])

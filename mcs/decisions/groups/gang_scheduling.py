@@ -29,7 +29,6 @@ from mcs.decisions.groups.gang_placement import (
     place_gang,
 )
 from mcs.events.decisions import Fits, GroupIncomplete, GroupTooLarge, PodPlaced
-from mcs.events.frames import SCHEMA_WITH_GUARANTEE, SCHEMA_WITH_RESERVATIONS
 from mcs.events.groups import GangStart
 from mcs.events.observations import End, Phase
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster, WaitingReasons
@@ -88,7 +87,7 @@ def place_group(
     if count is None or (has_lost_member_before_start(active) and not members.may_span_clusters):
         return GangOutcome(waiting_for=WaitingReasons({}, GroupIncomplete(size=members.size)))
     group_cluster = "" if members.may_span_clusters else _find_group_cluster(state, members, active)
-    is_current = state.schema >= SCHEMA_WITH_GUARANTEE
+    is_current = state.features.group_runs
     if count == 0 or (count == 1 and is_current):
         return GangOutcome(group_cluster=group_cluster)
     classes = [pods for uid in waiting[:count] if (pods := queue.get_equivalence_class(uid))]
@@ -181,7 +180,7 @@ def book_members(
         [members[pods] for pods in classes],
         capacity,
         spread=spread,
-        tries_second_order=selection.schema >= SCHEMA_WITH_RESERVATIONS,
+        tries_second_order=selection.features.second_gang_order,
     )
 
 
@@ -267,7 +266,7 @@ def _count_placed_members(state: State, members: GroupMembers, active: Sequence[
     A member that has succeeded counts, because nothing replaces it. A member that has failed counts
     only while other members run, so that the replacements of a whole gang start together.
     """
-    if state.schema < SCHEMA_WITH_GUARANTEE:
+    if not state.features.group_runs:
         return len(members.served)
     running = sum(each.should_delegate_run for each in active)
     ended = (state.ledger.get_latest_placement(uid) for uid in members.ended)
@@ -283,6 +282,6 @@ def _has_succeeded(placement: Placement) -> bool:
 
 def _find_group_cluster(state: State, members: GroupMembers, active: Sequence[Placement]) -> str:
     """Return the target in which the most members of a group run, or "" if no member runs."""
-    if state.schema < SCHEMA_WITH_GUARANTEE:
+    if not state.features.group_runs:
         active = list(filter(None, map(state.ledger.get_live_placement, members.declared)))
     return choose_group_cluster(Counter(placement.target for placement in active))

@@ -58,7 +58,6 @@ from mcs.decisions.queue.active_queue import ActiveQueue
 from mcs.decisions.reservations.demand import Demand
 from mcs.decisions.reservations.planner import ReservationPlanner
 from mcs.events.decisions import GroupExceedsCycleBudget, PodPlaced
-from mcs.events.frames import SCHEMA_WITH_RELAYS
 from mcs.names import PodKey, format_delegate_name
 from mcs.projections.equivalence import EquivalenceClass, QueueOrder, WaitingReasons
 from mcs.projections.groups import GroupKey
@@ -448,7 +447,7 @@ class PlacementCycle:
             verdicts = self.selection.reserved.mark_verdicts_for_log(
                 unplaced.proxy, unplaced.pods, verdicts, waiting_count
             )
-            if self._state.schema >= SCHEMA_WITH_RELAYS:
+            if self._state.features.short_details:
                 verdicts = shorten_details(verdicts)
             reasons = WaitingReasons(verdicts)
         changed = (

@@ -38,7 +38,6 @@ from mcs.decisions.groups.gang_scheduling import (
 )
 from mcs.decisions.upkeep.withdrawals import build_withdrawal
 from mcs.events.decisions import PlacementWithdrawn, TerminationCause
-from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.names import format_virtual_node_name, is_virtual_node_name
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.placement import Placement, PlacementDesiredState
@@ -74,7 +73,7 @@ def relocate_stuck_pods(
             continue
         lacks_node = placement.seen is not None and not placement.seen.node
         grows = bool(state.inventory.get_pool_to_scale_up(placement.id)) or (
-            lacks_node and state.schema >= SCHEMA_WITH_GUARANTEE and may_scale_up(state, proxy)
+            lacks_node and state.features.unplanned_scale_ups and may_scale_up(state, proxy)
         )
         key = (queue.compute_equivalence_class(proxy).key, placement.target, grows, lacks_node)
         starts_over = _avoids_released_nodes(state, placement)
@@ -150,7 +149,7 @@ def _avoids_released_nodes(state: State, placement: Placement) -> bool:
 
 def _only_stays_together(state: State, proxy: Proxy) -> bool:
     """Return whether a pod is in a group whose members do not have to start at the same time."""
-    if proxy.group is None or state.schema < SCHEMA_WITH_GUARANTEE:
+    if proxy.group is None or not state.features.group_runs:
         return False
     return state.backlog.queue.groups[proxy.group_key].size == 1
 
@@ -215,7 +214,7 @@ def _is_late(state: State, placement: Placement) -> bool:
     stuck_ms = state.elapsed_ms - placement.since_ms
     if stuck_ms <= timeout_ms:
         return False
-    if state.schema < SCHEMA_WITH_GUARANTEE:
+    if not state.features.retry_order:
         return stuck_ms > timeout_ms << min(placement.attempt - 1, _MAX_DOUBLINGS)
     proxy = state.backlog.proxies.get(placement.uid)
     limit = _MAX_DOUBLINGS
@@ -243,7 +242,7 @@ def _list_moving_together(state: State, placement: Placement) -> list[Placement]
     if proxy.group is None or state.backlog.queue.groups[proxy.group_key].may_span_clusters:
         return [placement]
     members = state.backlog.queue.groups[proxy.group_key]
-    if state.schema >= SCHEMA_WITH_GUARANTEE:
+    if state.features.group_runs:
         placements = list_active_placements(state, members)
     else:
         placements = list(

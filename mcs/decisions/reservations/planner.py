@@ -38,7 +38,6 @@ from mcs.decisions.reservations.node_plan import NodePlan
 from mcs.decisions.reservations.node_search import NodeSearch, count_reservable_nodes
 from mcs.decisions.reservations.releases import build_nodes_released
 from mcs.events.decisions import NodesReleased, NodesReserved, ReleaseCause
-from mcs.events.frames import SCHEMA_WITH_STABLE_PAUSES
 from mcs.projections.equivalence import EquivalenceClass, QueueOrder
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
@@ -95,7 +94,7 @@ class ReservationPlanner:
         reserving the nodes that it had reserved. If a cycle omitted its class, another pod would
         reserve those nodes and lose them in the next cycle, over and over.
         """
-        if self._state.schema < SCHEMA_WITH_STABLE_PAUSES:
+        if not self._state.features.stable_pauses:
             return []
         proxies = self._state.backlog.proxies
         return [pods for pods in classes if self._now_s < proxies[pods.orders[0][2]].paused_until_s]

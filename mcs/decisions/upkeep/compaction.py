@@ -26,7 +26,6 @@ from mcs.events.decisions import (
     ProxyReleased,
     TerminationCause,
 )
-from mcs.events.frames import SCHEMA_WITH_GUARANTEE
 from mcs.names import is_virtual_node_name
 from mcs.projections.membership import ClusterMember
 from mcs.projections.placement import Placement
@@ -72,7 +71,7 @@ def _build_start_event(state: State) -> CompactionStarted:
         clusters=clusters,
         schema=state.schema,
         erased_by=state.compaction.demanded_by,
-        grow_after_s=state.policy.grow_after_s if state.schema >= SCHEMA_WITH_GUARANTEE else 0,
+        grow_after_s=state.policy.grow_after_s if state.features.ungated_pods else 0,
     )
 
 

@@ -17,7 +17,6 @@ from mcs.admission.implied_election import (
 from mcs.admission.not_elected import has_elect_annotation
 from mcs.errors import BadManifest, BadSettings
 from mcs.events.constraints import Dependency
-from mcs.events.frames import SCHEMA_WITH_RESERVATIONS
 from mcs.events.object_values import find_default_class_name, parse_elect_scope
 from mcs.events.observations import ObjectObserved
 from mcs.kubernetes.json_data import Json
@@ -90,7 +89,7 @@ class SourceCluster:
         self.is_target = "target" in member.roles
         self.is_known = self.is_target and member.is_capacity_known
         self._reported = state.objects
-        self._has_elect_labels = state.schema >= SCHEMA_WITH_RESERVATIONS
+        self._has_elect_labels = state.features.elect_labels
         self.objects = objects or ManifestIndex()
         self._assume_elected = assume_elected
         self._by_title = {

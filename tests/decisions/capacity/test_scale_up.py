@@ -20,9 +20,9 @@ from mcs.projections.backoff import NodePoolBackoffKey
 from mcs.projections.decision_folds import fold_decision
 from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import RULES
-from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING
 from tests.log_builder import World, delegate, node, pod, proxy
 
+SCHEMA_WITH_AUTOSCALING = 4
 GPU = "nvidia.com/gpu"
 POLICY = Policy(max_gap_s=1000, lost_after_s=10_000, backoff_s=10)
 UNSCHEDULABLE = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."

@@ -9,9 +9,9 @@ from mcs.events.decisions import PlacementWithdrawn, PodDeferred, PodPlaced, Pol
 from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import DelegateGone, End, ObjectObserved
-from mcs.projections.tables import SCHEMA_WITH_PRIORITIES
 from tests.log_builder import World, delegate, node, pod, proxy
 
+SCHEMA_WITH_PRIORITIES = 5
 POLICY = Policy(max_gap_s=1000, lost_after_s=10_000)
 CLASSES = {"urgent": "1000", "polite": "1000;Never", "batch": "-10", "top": "2000"}
 

@@ -1,0 +1,73 @@
+"""The behavior that each schema version has added, as named switches.
+
+A stored cycle must be recomputed with the logic of the scheduler that wrote it. A change of the
+fold or of a decision therefore needs a new schema version, and a switch in this module.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import Annotated, Final, NamedTuple, get_type_hints
+
+SCHEMAS_WITH_NEW_STATE: Final = (4, 5, 7, 8, 9, 12)
+"""The schema versions whose events produce a state that an older scheduler cannot compute."""
+
+
+class SchemaFeatures(NamedTuple):
+    """The switches of one schema version. Each annotation names the version that added the switch.
+
+    Attributes:
+        delayed_delegates: A target backs off after it has reported `delegate.delayed`.
+        local_pods: A pod can run in its source without a delegate.
+        autoscaling: Node pools offer prospective nodes.
+        ungated_pods: A waiting pod can lose its gate, so that its source can bind it.
+        retry_order: Failed attempts are counted for each cluster, and untried clusters come first.
+        group_runs: A pod group has separate runs, and a gang that starts in part is withdrawn.
+        runtime_classes: A pod gets the overhead and the node selector of the target's RuntimeClass.
+        unplanned_scale_ups: A delegate can wait for a new node that mcs has not planned.
+        unpreemptible_devices: Preemption frees no DRA devices.
+        tenancy: A target's TenancyPolicy limits its sources.
+        short_details: A deferral shortens the details of its verdicts.
+        metered_resizes: The usage of a pod follows an in-place resize.
+        checked_node_names: A node with a name that Kubernetes does not allow is skipped.
+        oversized_verdicts: A verdict says whether a pod is too large for every node.
+        second_gang_order: A mixed gang that does not fit is tried in a second order.
+        elect_labels: Agents report the labels that elect all pods of a namespace.
+        stable_pauses: Every cycle evaluates the pods whose reservation is paused.
+        whole_queue: Every cycle considers all waiting pods and all clusters, in queue order.
+            Reservations and the reasons for waiting are reviewed a few at a time.
+        shared_reasons: A deferral applies to all pods of an equivalence class.
+        topology_everywhere: Topology rules also apply to inferred groups and to relocation.
+    """
+
+    delayed_delegates: Annotated[bool, 2]
+    local_pods: Annotated[bool, 3]
+    autoscaling: Annotated[bool, 4]
+    ungated_pods: Annotated[bool, 7]
+    retry_order: Annotated[bool, 7]
+    group_runs: Annotated[bool, 7]
+    runtime_classes: Annotated[bool, 7]
+    unplanned_scale_ups: Annotated[bool, 7]
+    unpreemptible_devices: Annotated[bool, 7]
+    tenancy: Annotated[bool, 8]
+    short_details: Annotated[bool, 8]
+    metered_resizes: Annotated[bool, 8]
+    checked_node_names: Annotated[bool, 9]
+    oversized_verdicts: Annotated[bool, 9]
+    second_gang_order: Annotated[bool, 9]
+    elect_labels: Annotated[bool, 9]
+    stable_pauses: Annotated[bool, 11]
+    whole_queue: Annotated[bool, 12]
+    shared_reasons: Annotated[bool, 12]
+    topology_everywhere: Annotated[bool, 12]
+
+
+_FIRST_SCHEMAS: Final[list[int]] = [
+    hint.__metadata__[0] for hint in get_type_hints(SchemaFeatures, include_extras=True).values()
+]
+
+
+@lru_cache(maxsize=64)
+def get_features(schema: int) -> SchemaFeatures:
+    """Return the switches that apply while a schema version is active."""
+    return SchemaFeatures._make(schema >= first for first in _FIRST_SCHEMAS)
