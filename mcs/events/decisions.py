@@ -297,10 +297,13 @@ class PodDeferred(ProxyDecision, tag="pod.deferred", frozen=True, kw_only=True):
     Attributes:
         reasons: The verdict for each cluster.
         group: The reason why the pod's group cannot be placed in any cluster, if that is the cause.
+        equivalence_class: If set, the reasons also apply to all other waiting pods whose last
+            deferral had the same value.
     """
 
     reasons: dict[str, Verdict] = {}
     group: GroupVerdict | None = None
+    equivalence_class: str = ""
 
 
 class ReservedNode(EventPart, frozen=True, kw_only=True):
