@@ -65,7 +65,7 @@ class ProxyView(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         proxy: The pod in the source cluster.
         latest: Its newest placement.
-        deferred: Its last deferral, if that is newer than `latest`.
+        deferred: The last deferral of its equivalence class, if it was deferred after `latest`.
         released: The decision that released it, if any.
         evicted: Whether the scheduler evicted it.
         lost: The lost clusters, never including the proxy's source.

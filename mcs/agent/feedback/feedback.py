@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
 from functools import partial
 from typing import Final
 
@@ -145,6 +146,7 @@ class ProxyFeedbackController:
         self._undecided_since_s: dict[str, float] = {}
         # The monotonic time since which each proxy's status update has been delayed.
         self._delayed_since_s: dict[str, float] = {}
+        self._deferral_listeners: list[Callable[[str], None]] = []
         self._placements.subscribe(self._on_event)
         pods.add_event_handler(self._on_pod)
         cluster_status.subscribe(self._on_cluster)
@@ -157,6 +159,10 @@ class ProxyFeedbackController:
     def subscribe(self, listener: LedgerListener) -> None:
         """Register a listener for every log event about the proxies of this cluster."""
         self._placements.subscribe(listener)
+
+    def subscribe_to_deferrals(self, listener: Callable[[str], None]) -> None:
+        """Register a listener for the uid of each proxy that a deferral affects after `ready`."""
+        self._deferral_listeners.append(listener)
 
     def build_view(self, proxy: Pod) -> ProxyView:
         """Return a proxy together with its latest placement and the decisions about it."""
@@ -194,11 +200,19 @@ class ProxyFeedbackController:
         if isinstance(event, DelegateReported):
             self._relay_delegate_events(stored, event)
             return
-        uid = self._views.apply(event, placement)
-        self._undecided_since_s.pop(uid, None)
-        if uid and (uid in self._pods.proxies or not self.ready.is_set()):
-            self._record(stored, event, uid, placement)
-            self._queue.add(uid)
+        uids = self._views.apply(event, placement)
+        if isinstance(event, PodDeferred):
+            # All proxies are reconciled after the replay of the log anyway.
+            for uid in uids if self.ready.is_set() else ():
+                self._queue.add(uid)
+                for listener in self._deferral_listeners:
+                    listener(uid)
+            uids = (event.uid,)
+        for uid in uids:
+            self._undecided_since_s.pop(uid, None)
+            if uid in self._pods.proxies or not self.ready.is_set():
+                self._record(stored, event, uid, placement)
+                self._queue.add(uid)
 
     def _record(
         self, stored: StoredMessage, event: object, uid: str, placement: Placement | None

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import NamedTuple
 
+from mcs.agent.feedback.deferrals import DeferralIndex
 from mcs.agent.peers.results import TaskResultCollector
 from mcs.events import Decision, Observation
 from mcs.events.decisions import (
@@ -51,7 +53,7 @@ class ProxyStateTracker:
         self._ledger = ledger
         self._cluster_status = cluster_status
         self._results = results
-        self._deferred: dict[str, PodDeferred] = {}
+        self._deferred = DeferralIndex()
         self._released: dict[str, ProxyReleased] = {}
         self._evicted: set[str] = set()
         self.ignored: set[str] = set()
@@ -79,8 +81,8 @@ class ProxyStateTracker:
         self._expected[uid] = ExpectedStartTime(likely_s, text)
         return True
 
-    def apply(self, event: Decision | Observation, placement: Placement | None) -> str:
-        """Apply a log event, and return the uid of the affected proxy or "" if there is none.
+    def apply(self, event: Decision | Observation, placement: Placement | None) -> Collection[str]:
+        """Apply a log event, and return the uids of the affected proxies.
 
         The ledger must have applied the event first.
 
@@ -88,10 +90,10 @@ class ProxyStateTracker:
         """
         match event:
             case PodPlaced():
-                self._deferred.pop(event.uid, None)
+                self._deferred.remove(event.uid)
                 self._expected.pop(event.uid, None)
             case PodDeferred():
-                self._deferred[event.uid] = event
+                return self._deferred.add(event)
             case ProxyEvicted():
                 self._evicted.add(event.uid)
             case ProxyReleased():
@@ -105,10 +107,10 @@ class ProxyStateTracker:
                 | DelegateRejected()
                 | DelegateGone()
             ):
-                return placement.uid if placement is not None else ""
+                return (placement.uid,) if placement is not None and placement.uid else ()
             case _:
-                return ""
-        return event.uid
+                return ()
+        return (event.uid,)
 
     def _restate(self, event: PlacementRestated) -> None:
         """Record a proxy's eviction or release from an event that a compaction has restated."""
@@ -138,7 +140,7 @@ class ProxyStateTracker:
             expected=self._expected[uid].text if uid in self._expected else "",
             lost=self._cluster_status.lost - {self._name},
             results=self._results.get_state(proxy, latest),
-            ignored=uid in self.ignored and latest is None and uid not in self._deferred,
+            ignored=uid in self.ignored and latest is None and uid not in self._deferred.uids,
         )
 
     def is_target_lost(self, placement: Placement) -> bool:
@@ -152,7 +154,7 @@ class ProxyStateTracker:
         """Return the uids of all proxies for which any state is stored."""
         return {
             *self._ledger.by_proxy,
-            *self._deferred,
+            *self._deferred.uids,
             *self._released,
             *self._evicted,
             *self._expected,
@@ -162,7 +164,7 @@ class ProxyStateTracker:
     def forget(self, uid: str) -> None:
         """Forget the placements, decisions and forecast of a deleted proxy."""
         self._ledger.remove_placements_of_proxy(uid)
-        self._deferred.pop(uid, None)
+        self._deferred.remove(uid)
         self._released.pop(uid, None)
         self._evicted.discard(uid)
         self._expected.pop(uid, None)

@@ -22,7 +22,6 @@ from mcs.agent.local_wait.holds import HoldVerifier
 from mcs.agent.local_wait.scheduler_activity import SchedulerActivityMonitor
 from mcs.errors import Conflict, NotFound
 from mcs.events import Decision, Observation
-from mcs.events.decisions import PodDeferred
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.ownership import PodRole, find_hold, is_gated, is_ungated
@@ -96,6 +95,7 @@ class LocalWaitController:
         self._unreserved_since_s: dict[str, float] = {}
         context.pods.add_event_handler(self._on_pod)
         feedback.subscribe(self._on_event)
+        feedback.subscribe_to_deferrals(self._requeue_if_unbound)
 
     async def run(self) -> None:
         """Reconcile the unbound proxies until cancelled."""
@@ -129,9 +129,12 @@ class LocalWaitController:
             self._forget(uid)
 
     def _on_event(
-        self, _stored: StoredMessage, event: Decision | Observation, placement: Placement | None
+        self, _stored: StoredMessage, _event: Decision | Observation, placement: Placement | None
     ) -> None:
-        uid = event.uid if isinstance(event, PodDeferred) else placement.uid if placement else ""
+        if placement is not None:
+            self._requeue_if_unbound(placement.uid)
+
+    def _requeue_if_unbound(self, uid: str) -> None:
         pod = self._pods.proxies.get(uid)
         if pod is not None and not pod.spec.node_name:
             self._queue.add(uid)
