@@ -12,6 +12,11 @@ from hypothesis import HealthCheck, settings
 
 pytest_plugins = ["tests.coroutines", "tests.journal.plugin", "tests.repeats", "tests.tiers"]
 
+# By default, pytest shows the values in a failed assertion only in test modules and plugins.
+pytest.register_assert_rewrite(
+    "tests.support", "tests.control_planes.placement_waits", "tests.deploy.charts"
+)
+
 settings.register_profile(
     "mcs",
     deadline=None,

@@ -421,6 +421,33 @@ def test_the_paths_of_tests_mirror_the_modules():
     assert wrong == []
 
 
+def find_imported_test_modules(source):
+    """Return the imported names that refer to a test module or to something inside it."""
+    return [name for name in imports(ast.parse(source)) if re.match(r"tests\b.*\.test_", name)]
+
+
+def test_no_module_imports_a_test_module():
+    wrong = [
+        f"{name_of(path)} imports {name}"
+        for path in TESTS_AND_TOOLS
+        for name in find_imported_test_modules(path.read_text())
+    ]
+
+    assert wrong == [], "move shared fixtures to tests/support"
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "from tests.agent.test_agent import Federation",
+        "from tests import test_cli",
+        "def run(): import tests.agent.test_agent",
+    ],
+)
+def test_an_import_of_a_test_module_is_detected(source):
+    assert find_imported_test_modules(source)
+
+
 def is_polling_loop(node):
     """Return whether the node is a loop that waits for a condition, with sleeps or a deadline."""
     if not isinstance(node, ast.While | ast.For):

@@ -11,48 +11,16 @@ import pytest
 
 import mcs
 from mcs import cli
-from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.errors import BadSettings, LogLost, NotFound, Unavailable
 from mcs.names import Keys
 from mcs.testing.nats_server import embedded_server, free_port
-from tests.log_builder import World, node, proxy
 from tests.support import command_line
 
 HEAVY = {"nats", "aiohttp", "kubernetes_asyncio", "cryptography", "prometheus_client", "rich"}
 
 
 run, default_address = command_line.run, command_line.default_address
-
-
-@pytest.fixture(scope="module")
-def served(tmp_path_factory):
-    """The URL of a server with a small log."""
-    import asyncio
-
-    world = World()
-    world.join("c1", node("n1", cpu=300))
-    world.join("c2", node("n1", cpu=100))
-    world.proxies("c1", proxy("u1"), proxy("u2"))
-    world.cycle()
-    world.heartbeat("c1")
-    loop = asyncio.new_event_loop()
-    server = embedded_server(tmp_path_factory.mktemp("nats"))
-
-    async def fill(url):
-        log = await connect(url)
-        await create_or_validate_streams(log)
-        for _, subject, _, data in world.observations:
-            await log.append([(subject, data)])
-        for _, subject, data, _ in world.decisions:
-            await log.append([(subject, data)])
-        await log.close()
-
-    started = loop.run_until_complete(server.__aenter__())
-    loop.run_until_complete(fill(started.url))
-    yield started.url
-    loop.run_until_complete(server.__aexit__(None, None, None))
-    loop.close()
+served = command_line.served
 
 
 def test_mcs_help_imports_no_slow_loading_library():

@@ -14,13 +14,13 @@ from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.events.observations import Phase
 from mcs.testing.nats_server import embedded_server
-from tests import test_cli
 from tests.docs.cli_reference import list_options, walk
 from tests.log_builder import World, delegate, namespace, node, proxy
 from tests.stored_log import exported
 from tests.support import command_line
 
-run, default_address, served = command_line.run, command_line.default_address, test_cli.served
+run, default_address = command_line.run, command_line.default_address
+served = command_line.served
 
 # All long names start with `long-` and end with `-end`, so that tests can detect a name that was
 # truncated or split across lines.

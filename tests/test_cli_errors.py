@@ -8,11 +8,11 @@ import pytest
 
 from mcs import cli
 from mcs.app import log_source
-from tests import test_cli
 from tests.docs.cli_reference import list_options, walk
 from tests.support import command_line
 
-run, default_address, served = command_line.run, command_line.default_address, test_cli.served
+run, default_address = command_line.run, command_line.default_address
+served = command_line.served
 
 COMMANDS = {" ".join(path[1:]): command for path, command in walk(cli.mcs_group)}
 ARGUMENTS = {

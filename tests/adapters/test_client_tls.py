@@ -22,7 +22,7 @@ from mcs.adapters.kubernetes.oidc import renew_oidc_tokens
 from mcs.adapters.nats.tls import load_tls_context
 from mcs.kubernetes.kinds import LEASES
 from tests.adapters.kubernetes.api_servers import FakeServer, lease
-from tests.adapters.kubernetes.test_oidc import Issuer
+from tests.support.oidc_issuer import Issuer
 from tools.cluster.certificates import Authority
 
 NOW, LIFE = dt.datetime.now(dt.UTC), dt.timedelta(days=1)

@@ -9,8 +9,8 @@ from opentelemetry.trace import format_trace_id
 from mcs.adapters.otlp import SpanSender
 from mcs.errors import Refused, Unavailable
 from tests.otlp_collector import VARIABLE, attributes, collecting
-from tests.query.pods.test_pod_trace import spans_of
 from tests.support.pod_lives import whole_life
+from tests.support.traces import spans_of
 
 
 @pytest.fixture

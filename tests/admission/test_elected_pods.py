@@ -12,6 +12,7 @@ from mcs.kubernetes.pods.proxy import restore_user_spec
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.kubernetes.pods.tolerations import is_default_toleration as default
 from mcs.names import Keys
+from tests.admission.reviewed_pods import pod
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted
 
 ANN = RequestingUser(username="ann")
@@ -27,20 +28,6 @@ SET_ASIDE_FIELDS = {
     "tolerations": [{**NOT_READY, "key": "node.kubernetes.io/unreachable", "tolerationSeconds": 5}],
     "volumes": [{"name": "e", "ephemeral": {"volumeClaimTemplate": {}}}],
 }
-
-
-def pod(*, annotations=ELECTED, metadata=None, **spec):
-    return {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {
-            "name": "a",
-            "namespace": "default",
-            "annotations": dict(annotations),
-            **(metadata or {}),
-        },
-        "spec": {"schedulerName": "default-scheduler", "containers": [{"name": "c"}], **spec},
-    }
 
 
 def test_an_elected_pod_becomes_a_proxy():

@@ -6,7 +6,7 @@ from mcs.admission.elected_pods import PodRefusal, RequestingUser, admit_pod
 from mcs.kubernetes.pods.proxy import has_gate
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
-from tests.admission.test_elected_pods import pod
+from tests.admission.reviewed_pods import pod
 from tests.kubernetes.proxies import ELECTED, KEYS
 
 LABELS = {"country": "fr"}

@@ -18,7 +18,7 @@ from mcs.names import GATE, OPEN_NAMESPACE, Keys
 from mcs.ports import Patch
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.api_server.patches import patched
-from tests.admission.test_pod_review import jsonpatch
+from tests.admission.reviewed_pods import jsonpatch
 
 KEYS = Keys()
 ELECT = KEYS.elect_annotation

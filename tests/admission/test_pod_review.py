@@ -7,8 +7,7 @@ from hypothesis import strategies as st
 
 from mcs.admission.pod_review import review_pod
 from mcs.names import Keys
-from mcs.ports import Patch
-from mcs.testing.api_server.patches import patched
+from tests.admission.reviewed_pods import jsonpatch
 
 KEYS = Keys()
 ELECTED = {
@@ -25,11 +24,6 @@ def send_review(pod, **fields):
     assert (answer["apiVersion"], answer["kind"]) == ("admission.k8s.io/v1", "AdmissionReview")
     assert answer["response"]["uid"] == "r-1"
     return answer["response"]
-
-
-def jsonpatch(pod, response):
-    """Return the pod with the response's patch applied."""
-    return patched(pod, json.loads(base64.b64decode(response["patch"])), Patch.JSON)
 
 
 def test_the_response_for_an_elected_pod_contains_a_patch():

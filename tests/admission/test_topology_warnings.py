@@ -9,7 +9,7 @@ from mcs.admission.hints import list_hints, review_annotation_mistakes
 from mcs.events.constraints import HOSTNAME_LABEL
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.names import Keys
-from tests.kubernetes.pods.test_topology_rules import LABELS, preferred, required, spread, term
+from tests.support.topology_specs import LABELS, preferred, required, spread, term
 
 KEYS = Keys()
 GROUP = {KEYS.group_annotation: "g", KEYS.group_size_annotation: "2"}

@@ -9,7 +9,7 @@ import pytest
 
 from mcs.errors import Forbidden, Unreachable
 from mcs.kubernetes.kinds import EVENTS, PODS
-from tests.agent.test_controllers import DELEGATE, Federation
+from tests.support.agent_federation import DELEGATE, Federation
 from tests.support.members import KEYS
 from tools.polling import eventually
 

@@ -8,8 +8,8 @@ from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import EVENTS, PODS, SECRETS
 from mcs.kubernetes.objects.copies import make_copy_name
 from mcs.ports import Stream
-from tests.agent.test_controllers import DELEGATE
-from tests.agent.test_controllers_changes import Changing
+from tests.agent.changing_federation import Changing
+from tests.support.agent_federation import DELEGATE
 from tests.support.members import settled
 from tools.polling import eventually
 

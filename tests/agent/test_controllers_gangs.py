@@ -7,8 +7,8 @@ import pytest
 from mcs.errors import Busy, Forbidden, Unreachable
 from mcs.events.decisions import Policy
 from mcs.kubernetes.kinds import EVENTS, PODS
-from tests.agent import test_controllers
-from tests.agent.test_controllers import Federation
+from tests.support import agent_federation
+from tests.support.agent_federation import Federation
 from tests.support.members import KEYS, USER_POD
 from tools.polling import eventually
 
@@ -74,7 +74,7 @@ async def test_a_new_agent_removes_the_gates_that_its_predecessor_has_left():
 
 
 async def test_the_source_evicts_the_started_members_and_says_why(monkeypatch):
-    monkeypatch.setattr(test_controllers, "BRISK", Policy(stuck_after_s=1, grow_within_s=1))
+    monkeypatch.setattr(agent_federation, "BRISK", Policy(stuck_after_s=1, grow_within_s=1))
     monkeypatch.setattr("mcs.agent.feedback.gang_evictions.RETRY_S", 0.1)
     world = Federation()
 

@@ -13,16 +13,16 @@ from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import AgentSettings, SchedulerSettings
 from mcs.testing.sealing import PlainSealing
 from mcs.testing.virtual_time import VirtualClock
-from tests.agent import test_controllers
-from tests.agent.source_services.test_controller import AllocatingCluster
+from tests.support import agent_federation
 from tests.support.members import KEYS
 from tests.support.platform_additions import add_to_object
 from tests.support.service_objects import create_service, open_namespace
+from tests.support.source_services import AllocatingCluster
 
 pytestmark = pytest.mark.virtual_time
 
 
-class PlatformFederation(test_controllers.Federation):
+class PlatformFederation(agent_federation.Federation):
     """A source and a target with relays, whose admission changes every write."""
 
     def __init__(self):
@@ -101,7 +101,7 @@ async def create_workload(source):
 
 
 async def test_no_repair_loop_fights_the_additions_of_a_platform(monkeypatch):
-    monkeypatch.setattr(test_controllers, "SystemClock", VirtualClock)
+    monkeypatch.setattr(agent_federation, "SystemClock", VirtualClock)
     world = PlatformFederation()
     await world.source.create(NAMESPACES, {"metadata": {"name": "mcs-system-stand-ins"}})
     for cluster in world.source, world.target:
@@ -121,6 +121,6 @@ async def test_no_repair_loop_fights_the_additions_of_a_platform(monkeypatch):
 
         # The platform's finalizers keep every object that mcs deletes, except for the delegate.
         released = {"metadata": {"finalizers": None}}
-        await world.target.patch(PODS, test_controllers.DELEGATE, released, namespace="default")
+        await world.target.patch(PODS, agent_federation.DELEGATE, released, namespace="default")
         await world.source.delete(PODS, "a", namespace="default")
         assert await world.list_writes_at_rest(200) == {}

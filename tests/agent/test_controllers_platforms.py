@@ -15,9 +15,9 @@ from mcs.kubernetes.platforms import OPENSHIFT_UID_RANGE
 from mcs.kubernetes.pods.mirror_record import CopiedValueDigests
 from mcs.kubernetes.pods.scale_down import DELETION_COST
 from mcs.ports import Patch
-from tests.agent import test_controllers
-from tests.agent.local_wait.test_controller import GANG, Federation
-from tests.agent.test_controllers import DELEGATE
+from tests.support import agent_federation
+from tests.support.agent_federation import DELEGATE
+from tests.support.local_wait_federation import GANG, Federation
 from tests.support.members import KEYS
 from tools.polling import eventually
 
@@ -269,7 +269,7 @@ async def test_a_remote_pod_with_a_sidecar_gets_a_warning_and_outlives_its_opt_i
 
 
 async def test_a_pod_with_a_sidecar_leaves_a_source_that_is_no_target():
-    async with test_controllers.Federation().running() as world:
+    async with agent_federation.Federation().running() as world:
         metadata = {"name": "a", "annotations": {KEYS.elect_annotation: ""}}
         pod = {"metadata": metadata, "spec": {"containers": [SIDECAR]}}
         await world.source.create(PODS, pod, namespace="default")

@@ -27,7 +27,7 @@ from mcs.kubernetes.nodes.karpenter_pools import KARPENTER_POOLS
 from mcs.kubernetes.objects.tenancy import CREATED_FOR_LABEL, get_tenancy_policy_kind
 from mcs.names import OPEN_NAMESPACE
 from mcs.ports import Patch, Stream
-from tests.agent.test_controllers import Federation
+from tests.support.agent_federation import Federation
 from tests.support.members import KEYS
 from tools.polling import eventually
 

@@ -9,7 +9,7 @@ from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.ownership import is_bound_locally
 from mcs.kubernetes.pods.proxy import omit_merged_tolerations
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
-from tests.agent.local_wait.test_controller import Federation
+from tests.support.local_wait_federation import Federation
 from tests.support.members import KEYS
 from tools.polling import eventually
 

@@ -8,7 +8,7 @@ from mcs.events.constraints import Dependency
 from mcs.events.subjects import decision
 from mcs.kubernetes.kinds import SECRETS
 from mcs.settings import TARGET
-from tests.agent.test_controllers import Federation
+from tests.support.agent_federation import Federation
 from tests.support.members import Log, Member, running
 from tools.polling import eventually
 

@@ -19,9 +19,9 @@ from mcs.query.audit.verify import verify_streams
 from mcs.testing.event_log import MemoryBroker
 from tests.decisions.placements import ID, placed
 from tests.log_builder import node, proxy
-from tests.scheduler.test_scheduler import Agents, scheduler
-from tests.scheduler.test_scheduler import running as schedulers
 from tests.support.members import Log, running
+from tests.support.schedulers import Agents, scheduler
+from tests.support.schedulers import running as schedulers
 from tools.polling import eventually
 
 pytestmark = pytest.mark.virtual_time

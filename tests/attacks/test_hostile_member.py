@@ -27,9 +27,9 @@ from mcs.runtime.control.resyncs import serve_resync_requests
 from mcs.testing.event_log import MemoryBroker
 from tests.decisions.placements import ID, observed, placed
 from tests.log_builder import World, delegate, node, proxy
-from tests.scheduler.test_scheduler import Agents, of, scheduler
-from tests.scheduler.test_scheduler import running as schedulers
 from tests.support.members import Log, running
+from tests.support.schedulers import Agents, of, scheduler
+from tests.support.schedulers import running as schedulers
 from tools.polling import eventually
 
 pytestmark = pytest.mark.virtual_time

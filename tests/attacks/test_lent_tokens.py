@@ -8,7 +8,7 @@ from mcs.kubernetes.kinds import NAMESPACES, PODS, SERVICE_ACCOUNTS
 from mcs.names import OPEN_NAMESPACE
 from mcs.settings import TARGET
 from mcs.testing.api_server.cluster import MemoryCluster
-from tests.agent.test_controllers_identity import POD, running
+from tests.support.lending_federation import POD, running
 from tests.support.members import KEYS
 from tools.polling import eventually
 

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from mcs.commands.manifests import manifests
 from mcs.errors import BadSettings, Invalid
 from tests.adapters.archive.exports import create_broker, export_to_folder
-from tests.agent.test_controllers_identity import running
+from tests.support.lending_federation import running
 
 
 async def test_an_export_is_readable_only_by_its_owner(tmp_path):

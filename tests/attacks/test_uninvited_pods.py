@@ -8,11 +8,11 @@ import pytest
 
 from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, SERVICE_ACCOUNTS
-from tests.agent.executor.test_executor import Target, placed
 from tests.attacks.conftest import refused, user_of
 from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.pods import DOMAIN, condition, path, plain, pod
 from tests.decisions.placements import DELEGATE
+from tests.support.executor_target import Target, placed
 from tests.support.members import USER_POD, Home
 from tools.polling import eventually
 

@@ -8,7 +8,7 @@ from playwright.async_api import expect
 
 from mcs.events.observations import DelegateRejected
 from tests.browser.pages import exported, find_row, open_link, served, shown
-from tests.browser.test_usability import two_clusters
+from tests.browser.usability import two_clusters
 from tests.log_builder import World, node, proxy
 
 pytestmark = pytest.mark.browser

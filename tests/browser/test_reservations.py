@@ -3,7 +3,7 @@
 import pytest
 
 from tests.browser.pages import exported, open_link, served, shown
-from tests.query.why.test_reservations import gpu_pod, reserve
+from tests.support.reserved_gpus import gpu_pod, reserve
 
 pytestmark = pytest.mark.browser
 

@@ -18,7 +18,7 @@ from tests.browser.pages import (
     served,
     shown,
 )
-from tests.browser.test_usability import FIND_LOW_CONTRAST, NARROW
+from tests.browser.usability import FIND_LOW_CONTRAST, NARROW
 from tests.log_builder import node
 from tests.planning.histories import RunningPodsWorld, generate_busy_log
 

@@ -10,7 +10,7 @@ from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.testing.nats_server import embedded_server
 from tests.browser.pages import exported, find_row, open_link, open_tab, read_cells, served, shown
-from tests.browser.test_usability import two_clusters
+from tests.browser.usability import two_clusters
 from tests.log_builder import World, node
 
 pytestmark = pytest.mark.browser

@@ -17,7 +17,7 @@ from tests.browser.pages import (
     served,
     shown,
 )
-from tests.browser.test_usability import two_clusters
+from tests.browser.usability import two_clusters
 from tests.log_builder import World, node, proxy
 
 pytestmark = pytest.mark.browser

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from mcs.testing.nats_server import free_port
-from tests import test_cli
+from tests.support import command_line
 from tools.installation import parts
 from tools.polling import eventually
 
@@ -25,7 +25,7 @@ printf '%s\\n' "${COMPREPLY[@]}"
 
 STATUS = "status\tShow the capacity of clusters and why pods are Pending."
 
-served = test_cli.served
+served = command_line.served
 
 
 def run_program(*command, **variables):

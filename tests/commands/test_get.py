@@ -2,7 +2,6 @@
 
 import json
 import logging
-from pathlib import Path
 
 import pytest
 import yaml
@@ -11,12 +10,11 @@ from msgspec.structs import replace
 
 from mcs import cli
 from mcs.events.observations import Phase
+from tests.commands.gpu_log import GPU, GPU_LOG, TPU
 from tests.log_builder import World, delegate, node, pod, proxy
 from tests.stored_log import exported
 from tests.support import command_line
 
-GPU_LOG = str(Path(__file__).parents[1] / "histories/exports/459e564/gpu")
-GPU, TPU = "nvidia.com/gpu", "google.com/tpu"
 HOSTILE_NAME = "a\x1b[2J\nb: no"
 
 run, default_address = command_line.run, command_line.default_address

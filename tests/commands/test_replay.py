@@ -10,8 +10,8 @@ from mcs import cli
 from mcs.commands.cli_support import output
 from mcs.query.status.replay_view import ReplayView
 from tests.adapters.archive.exports import export_to_folder
-from tests.query.test_playback import history
 from tests.support.logs import WorldLog
+from tests.support.playback_log import history
 
 
 def play(tmp_path, *options):

@@ -8,11 +8,11 @@ import yaml
 from msgspec.structs import replace
 
 from mcs.events.observations import Phase
-from tests.commands.test_get import GPU, GPU_LOG
+from tests.commands.gpu_log import GPU, GPU_LOG
 from tests.log_builder import World, delegate, node, proxy
-from tests.query.status.test_status_table import lost
 from tests.stored_log import exported
 from tests.support import command_line
+from tests.support.status_output import lost
 
 run, default_address = command_line.run, command_line.default_address
 

@@ -15,9 +15,9 @@ from mcs.events.subjects import TICKS
 from mcs.testing.nats_server import embedded_server
 from tests.adapters.archive.exports import export_to_folder
 from tests.otlp_collector import VARIABLE, collecting
-from tests.query.pods.test_pod_trace import spans_of
 from tests.support.logs import WorldLog
 from tests.support.pod_lives import born, whole_life
+from tests.support.traces import spans_of
 from tools.polling import eventually
 from tools.process.free_ports import reserve_port
 

@@ -14,7 +14,7 @@ from tests.log_builder import namespace, node, proxy
 from tests.planning.histories import RunningPodsWorld
 from tests.query.why.worlds import GpuWorld
 from tests.stored_log import exported
-from tests.text.test_oversized_requests import OLDER_EXPORT
+from tests.support.older_export import OLDER_EXPORT
 
 
 def test_mcs_why_with_the_compare_option_lists_the_pods_that_used_up_the_free_capacity(

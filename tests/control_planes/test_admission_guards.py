@@ -24,7 +24,7 @@ from mcs.names import GATE, OPEN_NAMESPACE, VIRTUAL_NODE_TAINT, format_placement
 from mcs.runtime.pod_writes import patch_pod
 from tests.control_planes.pods import path, plain, pod
 from tests.control_planes.served_webhook import KEYS, Serving, namespace
-from tests.kubernetes.pods.test_topology_rules import required, spread, term
+from tests.support.topology_specs import required, spread, term
 from tools.cluster.api import ApiError
 from tools.cluster.controlplane import ControlPlane, KubectlFailed
 from tools.polling import eventually

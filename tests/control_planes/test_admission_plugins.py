@@ -10,6 +10,7 @@ import pytest
 
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.names import SCHEDULER_NAME
+from tests.control_planes.placement_waits import wait_for_real_node
 from tests.control_planes.pods import path, plain, pod
 from tools.cluster.api import ApiError
 from tools.cluster.commands import Options
@@ -50,15 +51,6 @@ def federation():
         yield federation
     finally:
         federation.close()
-
-
-async def wait_for_real_node(federation, namespace, name, source, target):
-    """Wait until an elected pod runs in the target, and return the name of its node there."""
-    running = await federation.planes[source].api.wait_pod(name, "Running", namespace=namespace)
-    if target != source:
-        delegate = path(namespace, f"{source}-{namespace}-{name}")
-        running = await federation.planes[target].api.get(delegate)
-    return running["spec"]["nodeName"]
 
 
 @pytest.mark.parametrize(

@@ -2,8 +2,9 @@
 
 import pytest
 
+from tests.control_planes.placement_waits import runs, waits
 from tests.control_planes.pods import path, pod
-from tests.control_planes.test_references import made, runs, waits
+from tests.support.manifests import made
 
 pytestmark = pytest.mark.kubernetes
 

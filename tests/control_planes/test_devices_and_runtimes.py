@@ -4,11 +4,11 @@ import asyncio
 
 import pytest
 
+from tests.control_planes.placement_waits import runs, wait_for_real_node
 from tests.control_planes.pod_messages import event_messages
 from tests.control_planes.pods import path, plain, pod
 from tests.control_planes.replayed_log import nodes, replayed_log
-from tests.control_planes.test_admission_plugins import wait_for_real_node
-from tests.control_planes.test_references import made, runs
+from tests.support.manifests import made
 from tools.cluster.api import ApiError
 from tools.cluster.commands import Options
 from tools.federation import Federation

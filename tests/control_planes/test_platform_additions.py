@@ -28,10 +28,10 @@ from mcs.kubernetes.objects.tenancy import (
 from mcs.names import OPEN_NAMESPACE
 from mcs.networking.stand_ins import StandInRoute, build_stand_in_manifest
 from mcs.settings import AgentSettings
-from tests.adapters.http.test_webhook_server import post
 from tests.control_planes.served_webhook import ELECTED, KEYS, dry, is_proxy, pod, pods
-from tests.control_planes.test_tenancy import NAMESPACES, build_policy
+from tests.control_planes.tenancy_policies import NAMESPACES, build_policy
 from tests.support.platform_additions import add_to_object
+from tests.support.webhook_servers import post
 from tools.cluster.api import ApiError
 from tools.cluster.controlplane import ControlPlane
 from tools.polling import eventually

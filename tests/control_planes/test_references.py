@@ -4,15 +4,11 @@ import pytest
 
 from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.extra_nodes import extra_nodes
-from tests.control_planes.pod_messages import condition
+from tests.control_planes.placement_waits import runs, waits
 from tests.control_planes.pods import path, pod, template
+from tests.support.manifests import made
 
 pytestmark = pytest.mark.kubernetes
-
-
-def made(kind, name, namespace="", api="v1", **fields):
-    metadata = {"name": name, **({"namespace": namespace} if namespace else {})}
-    return {"apiVersion": api, "kind": kind, "metadata": metadata, **fields}
 
 
 def volume(name, claim, namespace):
@@ -47,21 +43,6 @@ def database(namespace, *, elected):
         "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": CLAIM}],
     }
     return made("StatefulSet", "db", namespace, "apps/v1", spec=spec)
-
-
-async def waits(federation, namespace, words, name="p"):
-    """Wait until both the pod and `mcs why` show why the pod waits."""
-    await federation.planes["c1"].api.wait(
-        path(namespace, name), lambda item: words in (condition(item) or {}).get("message", "")
-    )
-    explained = await federation.mcs("why", f"{namespace}/{name}")
-    assert words in " ".join(explained.split())
-
-
-async def runs(federation, namespace, target, name="p"):
-    """Wait until a pod of c1 runs in another cluster, `target`."""
-    proxy = await federation.planes["c1"].api.wait_pod(name, "Running", namespace=namespace)
-    assert proxy["spec"]["nodeName"] == f"mcs-{target}"
 
 
 async def test_a_stateful_set_uses_its_own_pvc_although_another_cluster_has_one_of_that_name(

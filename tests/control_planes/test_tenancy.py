@@ -20,6 +20,7 @@ from mcs.kubernetes.objects.tenancy import (
 )
 from tests.attacks.conftest import refused
 from tests.control_planes.pods import DOMAIN, condition, path, plain, pod, template
+from tests.control_planes.tenancy_policies import NAMESPACES, build_policy
 from tests.docs.pages import read_page
 from tools.cluster.api import ApiError
 from tools.federation import Federation
@@ -28,7 +29,6 @@ from tools.polling import WaitTimeout, retry
 pytestmark = pytest.mark.kubernetes
 
 AGENT = "system:serviceaccount:mcs-system:mcs-agent"
-NAMESPACES = "/api/v1/namespaces"
 POLICIES = f"/apis/{DOMAIN}/v1/tenancypolicies"
 GPU = "example.com/gpu"
 DNS = {"ports": [{"port": 53, "protocol": "UDP"}, {"port": 53}], "to": [{"namespaceSelector": {}}]}
@@ -46,11 +46,6 @@ SOURCES = {
     "ALL": {"namespaces": {"patterns": ["guest-*"]}},
 }
 POOLS = ("small=1xexample.com/small,4cpu,16Gi,max=1", "large=1xexample.com/large,4cpu,16Gi,max=1")
-
-
-def build_policy(sources, name="default"):
-    header = {"apiVersion": f"{DOMAIN}/v1", "kind": "TenancyPolicy", "metadata": {"name": name}}
-    return {**header, "spec": {"sources": sources}}
 
 
 @pytest.fixture(scope="module")

@@ -18,7 +18,7 @@ from tests.control_planes.conftest import opt_in
 from tests.control_planes.pods import DOMAIN, path, pod, pods_of, template
 from tests.control_planes.replayed_log import nodes, replayed_log
 from tests.docs.pages import blocks
-from tests.kubernetes.pods.test_topology_rules import REGION, required, spread, term
+from tests.support.topology_specs import REGION, required, spread, term
 from tools.cluster.api import ApiError
 from tools.cluster.controlplane import KubectlFailed
 from tools.federation import Federation

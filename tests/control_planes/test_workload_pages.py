@@ -10,10 +10,10 @@ import pytest
 
 from tests.control_planes.extra_nodes import extra_nodes
 from tests.control_planes.replayed_log import nodes, replayed_log
-from tests.control_planes.test_references import made
 from tests.docs.federation_shell import FederationShell
 from tests.docs.pages import ROOT, read_page
 from tests.docs.walkthrough import follow
+from tests.support.manifests import made
 from tools.federation import Federation
 from tools.polling import eventually
 

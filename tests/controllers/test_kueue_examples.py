@@ -9,9 +9,9 @@ import yaml
 
 from mcs.kubernetes.objects.devices import DEVICE_API, DEVICE_CLASS_PREFIX
 from tests.control_planes.pods import CLUSTERNAME, ELECT, path, proxy_uid
-from tests.control_planes.test_references import made
 from tests.controllers.queues import statuses, workloads
 from tests.docs.pages import read_page, sections
+from tests.support.manifests import made
 from tools.installation import parts
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("helm", "kueue")]

@@ -19,8 +19,6 @@ from mcs.events.decisions import (
 )
 from mcs.events.observations import (
     ClusterLeft,
-    DelegateGone,
-    DelegateRejected,
     End,
     OperatorAction,
     Phase,
@@ -28,6 +26,7 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from tests.log_builder import World, delegate, deleted, excluded, node, pod, proxy
+from tests.support.delegate_reports import gone, rejected
 
 
 def two_clusters(**policy):
@@ -42,16 +41,6 @@ def two_clusters(**policy):
 
 def placed(events):
     return {e.name: (e.target, e.node) for e in events if isinstance(e, PodPlaced)}
-
-
-def gone(placement, end=End.DELETED):
-    return DelegateGone(placement=placement, namespace="default", name="d", end=end)
-
-
-def rejected(placement):
-    return DelegateRejected(
-        placement=placement, namespace="default", name="d", reason="QuotaExceeded", message="no"
-    )
 
 
 def running(world, uid="u1"):

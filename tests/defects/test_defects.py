@@ -7,7 +7,7 @@ import pytest
 from tests.defects.detection import caught, found
 from tests.defects.page import PAGE, section
 from tests.defects.table import DEFECTS
-from tests.seeds.test_seeds import SEEDS
+from tests.support.seeds import SEEDS
 
 FOUND = found()
 

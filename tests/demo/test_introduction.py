@@ -5,7 +5,7 @@ import pytest
 from mcs.demo.introduction import render_introduction
 from mcs.demo.scenarios import build_scenarios
 from mcs.names import Keys
-from tests.demo.test_summary import text_of
+from tests.demo.rendering import text_of
 
 SCENARIOS = build_scenarios(Keys())
 

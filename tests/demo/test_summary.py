@@ -18,6 +18,7 @@ from mcs.demo.summary import (
     render_suggested_commands,
 )
 from mcs.testing.workflows import Step, WorkflowStepResult
+from tests.demo.rendering import text_of
 
 
 def played(phase="Succeeded"):
@@ -56,12 +57,6 @@ def finished(run, duration_s, phase="Succeeded"):
         scenario=msgspec.structs.replace(result.scenario, run=run),
         outcomes=(WorkflowStepResult(step="a", phase=phase, ended_s=duration_s),),
     )
-
-
-def text_of(renderable, width=100):
-    console = Console(file=io.StringIO(), width=width, color_system=None)
-    console.print(renderable)
-    return console.file.getvalue()
 
 
 def test_the_demo_chart_shows_the_waiting_time_of_a_step_before_its_running_time():

@@ -6,7 +6,7 @@ import os
 import pytest
 
 from mcs.admission.registration import find_query_path_secret
-from tests.deploy.test_chart import helm, webhooks
+from tests.deploy.charts import helm, webhooks
 from tests.docs.pages import ROOT
 from tests.docs.walkthrough import parse_blocks
 from tools.cluster.controlplane import ControlPlane

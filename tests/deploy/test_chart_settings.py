@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from mcs.decisions.policies.registry import ARGUED, PLAIN, is_known_scoring_policy
-from tests.deploy.test_chart import environment, helm, objects, printed, rendered
+from tests.deploy.charts import environment, helm, objects, printed, rendered
 from tools.packaging.chart.__main__ import CHART
 from tools.packaging.chart.setting_schemas import SCORE_PATTERN
 

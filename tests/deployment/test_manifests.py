@@ -15,8 +15,7 @@ from mcs.deployment.manifests import (
 )
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.query.cache.log_cache import MAX_INDEX_ENTRIES, MAX_PACKED_STATE_BYTES, MAX_TIMELINE_BYTES
-
-SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="nats://nats:4222")
+from tests.deployment.sample_settings import SETTINGS
 
 
 def objects(text):

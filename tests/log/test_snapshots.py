@@ -7,7 +7,7 @@ import pytest
 
 from mcs.errors import BadSnapshot, LogLost, NewerFormat, Unavailable
 from mcs.log import snapshot_format
-from mcs.log.snapshot_format import SnapshotHeader, decode_snapshot, encode_snapshot
+from mcs.log.snapshot_format import decode_snapshot, encode_snapshot
 from mcs.log.snapshots import Snapshotter, load_newest_snapshot
 from mcs.ports import Stream
 from mcs.projections.state import RULES, State
@@ -17,6 +17,7 @@ from mcs.testing.fork import InlineFork
 from mcs.testing.snapshots import MemorySnapshots
 from tests.random_histories import RandomWorld, fold_tail
 from tests.support.clocks import LeapingClock
+from tests.support.snapshots import forged
 from tools.polling import eventually
 
 STREAMS = (Stream.DECISIONS, Stream.OBSERVATIONS)
@@ -49,14 +50,6 @@ class Saved:
 class _Info:
     def __init__(self, identity):
         self.identity = identity
-
-
-def forged(packed, **changes):
-    """Return the snapshot with modified header fields and a matching checksum."""
-    line, _, body = packed.partition(b" ")[2].partition(b"\n")
-    head = msgspec.structs.replace(msgspec.json.decode(line, type=SnapshotHeader), **changes)
-    rest = msgspec.json.encode(head) + b"\n" + body
-    return snapshot_format._compute_checksum(rest) + b" " + rest
 
 
 # -- start from a snapshot -------------------------------------------------------------------------

@@ -20,8 +20,8 @@ from mcs.ports import Stream
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
 from tests.log_builder import delegate, node, proxy
-from tests.scheduler.test_scheduler_processes import Live
 from tests.stream_backup import back_up, restore
+from tests.support.live_agents import Live
 from tools.polling import eventually
 from tools.servers.nats import NatsServer
 

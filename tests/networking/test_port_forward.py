@@ -9,18 +9,9 @@ from mcs.networking.port_forward import (
     build_port_forward_request,
     encode_data_frame,
 )
+from tests.support.websocket_frames import sent
 
 PORT = (8888).to_bytes(2, "little")
-
-
-def sent(message, kind=0x82):
-    """Return an unmasked frame, as a server sends it."""
-    size = len(message)
-    if size < 126:
-        return bytes([kind, size]) + message
-    if size < 1 << 16:
-        return bytes([kind, 126]) + size.to_bytes(2) + message
-    return bytes([kind, 127]) + size.to_bytes(8) + message
 
 
 def test_a_port_forward_request_has_the_port_in_its_url_and_only_upgrade_headers():

@@ -17,8 +17,8 @@ from mcs.planning.forecast import forecast
 from mcs.planning.futures.durations import MIN_PAST_RUNS
 from mcs.planning.workload import WorkloadPod
 from mcs.projections.serialization import serialize_state
-from tests.decisions.constraints.test_namespace_rules import rule
 from tests.planning.sample_workloads import cluster, gang, node, pod, workload
+from tests.support.observed_objects import rule
 
 NODE_CPU = 4000
 NOW_S = 14_100

@@ -2,36 +2,17 @@
 
 import pytest
 
-from mcs.events.observations import Phase
 from mcs.log.reader import StreamPositions
 from mcs.ports import StoredMessage, Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
 from mcs.query.playback import LogPlayer, PlaybackSpeed
-from tests.log_builder import World, delegate, node, proxy
+from tests.log_builder import World, node, proxy
 from tests.support.clocks import LeapingClock
 from tests.support.logs import WorldLog
+from tests.support.playback_log import HOUR_S, history
 
-HOUR_S = 3600
 NOTHING = StreamPositions(0, 0)
-
-
-def history():
-    """A pod that is placed after a second, runs after two, and ends an hour later."""
-    world = World()
-    world.join("c1", node("n1"))
-    world.proxies("c1", proxy("u1"))
-    world.tick(1)
-    world.cycle()
-    world.tick(1)
-    world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
-    world.mark()
-    for _ in range(60):
-        world.tick(HOUR_S / 60)
-        world.mark()
-    world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.SUCCEEDED))
-    world.tick(1)
-    return world
 
 
 class Played:

@@ -36,6 +36,7 @@ _CONTROLLERS = (
     (SOURCE, lambda context: StandInListener(context).run()),
     (TARGET, lambda context: DelegatePortServer(context).run()),
 )
+FROM_CLIENTS = {"from": [{"podSelector": {"matchLabels": {"app": "client"}}}]}
 
 
 class RecordingNetwork(MemoryTcpNetwork):

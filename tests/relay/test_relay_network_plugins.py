@@ -9,9 +9,8 @@ from mcs.networking.cilium_policies import (
     CILIUM_POLICY_KINDS,
     NETWORK_PLUGIN_ANNOTATION,
 )
-from tests.relay.stand_in_paths import CLIENT, run_path
-from tests.relay.test_service_connections import Relays, set_status
-from tests.relay.test_stand_ins import FROM_CLIENTS
+from tests.relay.service_relays import Relays, set_status
+from tests.relay.stand_in_paths import CLIENT, FROM_CLIENTS, run_path
 
 pytestmark = pytest.mark.virtual_time
 

@@ -13,6 +13,7 @@ from mcs.networking.stand_ins import build_route_patch, parse_stand_in
 from tests.relay.stand_in_paths import (
     CLIENT,
     DELEGATE,
+    FROM_CLIENTS,
     KEYS,
     NAMESPACE,
     RELAY,
@@ -23,8 +24,6 @@ from tests.relay.stand_in_paths import (
 )
 
 pytestmark = pytest.mark.virtual_time
-
-FROM_CLIENTS = {"from": [{"podSelector": {"matchLabels": {"app": "client"}}}]}
 
 
 async def change_route(path, **fields):

@@ -19,9 +19,9 @@ from mcs.projections.state import RULES
 from mcs.query.audit.verify import load_earliest_snapshot, verify_streams
 from mcs.testing.snapshots import MemorySnapshots
 from tests.histories.later_versions import raise_number
-from tests.log.test_snapshots import forged
 from tests.log_builder import delegate, node, proxy
 from tests.scheduler.terms import Terms
+from tests.support.snapshots import forged
 from tools.polling import eventually
 
 BRIEF = {

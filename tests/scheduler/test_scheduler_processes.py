@@ -17,44 +17,13 @@ from mcs.log.snapshot_format import decode_snapshot
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
-from tests.log_builder import World, node, proxy
+from tests.log_builder import node, proxy
+from tests.support.live_agents import Live
 from tools.polling import eventually
 from tools.process.processes import Process
 from tools.servers.nats import NatsServer
 
 pytestmark = pytest.mark.live
-
-
-class Live(World):
-    """Writes observations to a real log, like an agent."""
-
-    def __init__(self, log):
-        self.log = log
-        self.number = 0
-        self.queued = []
-        super().__init__()
-
-    def _append(self, events):
-        # The real schedulers decide instead.
-        pass
-
-    def store(self, subject, data):
-        self.queued.append((subject, data))
-        self.number += 1
-        return self.number
-
-    async def send(self):
-        """Append the queued frames. Ticks use up sequences in between (see `joins`)."""
-        for message in self.queued:
-            await self.log.append([message])
-        self.queued.clear()
-
-    async def joins(self, cluster, *nodes):
-        """Join a cluster like `join`, but continue from the real log's last sequence."""
-        self.number = (await self.log.info(Stream.OBSERVATIONS)).last
-        self.join(cluster, *nodes)
-        await self.send()
-        assert (await self.log.info(Stream.OBSERVATIONS)).last == self.number
 
 
 class Schedulers:

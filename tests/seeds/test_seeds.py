@@ -9,6 +9,7 @@ import pytest
 
 from simulator.campaign import run_block
 from simulator.plan_generator import FIRST_HIDDEN_RULES_SEED, FIRST_RESERVATIONS_SEED
+from tests.support.seeds import SEEDS
 
 FOUND = [
     int(line.split()[0])
@@ -16,8 +17,6 @@ FOUND = [
     if line and not line.startswith("#")
 ]
 BLOCK = 25
-# Every planted defect is caught by one of this many first seeds of its family.
-SEEDS = 500
 
 
 def told(failures):

@@ -34,7 +34,7 @@ from simulator.plan_generator import generate_plan
 from simulator.runner import run
 from simulator.world import World
 from tests.defects.table import DEFECTS
-from tests.simulator.test_runner import FAULT_FREE_PLAN
+from tests.simulator.plans import FAULT_FREE_PLAN
 
 
 def probe_during_fault(item, probe, *, at_s=1.0):

@@ -6,7 +6,7 @@ from mcs.ports import Stream
 from mcs.testing.virtual_time import run_virtually
 from simulator.losses import MessageLoss
 from simulator.world import World
-from tests.simulator.test_runner import FAULT_FREE_PLAN
+from tests.simulator.plans import FAULT_FREE_PLAN
 
 DEC, OBS = Stream.DECISIONS, Stream.OBSERVATIONS
 

@@ -13,19 +13,11 @@ from mcs.scheduler.scheduler import Scheduler
 from simulator import recovery
 from simulator.checkers import Checkers, Violation
 from simulator.clusters import SECRET
-from simulator.plan import NEVER_S, Burst, ClusterPlan, Kill, LoseTail, Plan
+from simulator.plan import NEVER_S, Burst, Kill, LoseTail
 from simulator.plan_generator import generate_plan
 from simulator.runner import run
+from tests.simulator.plans import FAULT_FREE_PLAN
 
-FAULT_FREE_PLAN = Plan(
-    seed=3,
-    clusters=(ClusterPlan(name="c1", nodes=(1000,)), ClusterPlan(name="c2", nodes=(2000,))),
-    schedulers=1,
-    lost_after_s=20,
-    fault_phase_s=15,
-    workload=(Burst(at_s=5, cluster="c1", name="b", count=4, milli=400, run_s=2),),
-    faults=(),
-)
 DIGESTS = """
 import logging, sys
 from simulator.plan_generator import generate_plan

@@ -4,7 +4,7 @@ from mcs.text.styled_text import to_plain_text
 from simulator.plan import CordonNode, Kill
 from simulator.runner import run
 from simulator.trace import format_plan, format_summary, format_trace
-from tests.simulator.test_runner import FAULT_FREE_PLAN
+from tests.simulator.plans import FAULT_FREE_PLAN
 
 
 def test_trace_shows_the_plan_log_events_and_api_writes():

@@ -31,7 +31,7 @@ from simulator.plan import (
 )
 from simulator.users import Users
 from simulator.world import World
-from tests.simulator.test_runner import FAULT_FREE_PLAN
+from tests.simulator.plans import FAULT_FREE_PLAN
 
 BURST = Burst(at_s=0, cluster="c1", name="b", count=2, milli=100, run_s=50)
 

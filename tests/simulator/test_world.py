@@ -5,7 +5,7 @@ import asyncio
 from mcs.testing.virtual_time import run_virtually
 from simulator.plan import ClusterPlan
 from simulator.world import World
-from tests.simulator.test_runner import FAULT_FREE_PLAN
+from tests.simulator.plans import FAULT_FREE_PLAN
 
 
 def test_all_processes_of_the_simulated_federation_start():

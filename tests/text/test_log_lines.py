@@ -11,14 +11,7 @@ from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, delegate, node, proxy
 from tests.support.events import DECIDED
-
-
-def lines_of(world):
-    """Format every event in a world's log, observations first."""
-    formatter = LogFormatter()
-    stored = [StoredMessage(*message) for message in world.observations]
-    stored += [StoredMessage(seq, subject, 0, data) for seq, subject, data, _ in world.decisions]
-    return [line for message in stored for line in formatter.format_message(message)]
+from tests.support.log_lines import lines_of
 
 
 def busy():

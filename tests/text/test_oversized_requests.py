@@ -1,7 +1,6 @@
 """Reasons name first what no node of a cluster could ever provide, in older logs too."""
 
 import json
-from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -13,9 +12,9 @@ from mcs.query.status.web_view import build_web_view
 from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
 from mcs.text.styled_text import to_plain_text
 from tests.log_builder import GIB, World, node, pod, proxy
+from tests.support.older_export import OLDER_EXPORT
 
 GPU = "nvidia.com/gpu"
-OLDER_EXPORT = Path(__file__).parents[1] / "histories" / "exports" / "459e564" / "gpu"
 
 
 def build_world(schema, *nodes, **fields):

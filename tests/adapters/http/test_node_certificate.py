@@ -9,7 +9,7 @@ from cryptography import x509
 
 from mcs.adapters.http.node_certificate import NodeCertificate, parse_requested_address
 from mcs.errors import BadSettings
-from tests.adapters.http.test_node_server import SPDY, UPGRADE, Echo, Node
+from tests.adapters.http.node_servers import SPDY, UPGRADE, Echo, Node
 from tests.support.signing_requests import CLUSTER_CA, build_request, sign
 
 

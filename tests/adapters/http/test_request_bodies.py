@@ -6,7 +6,7 @@ import contextlib
 import pytest
 
 from mcs.adapters.http.request_bodies import RequestBodyReader
-from tests.adapters.http.test_webhook_server import material, post, serving, trusting
+from tests.support.webhook_servers import material, post, serving, trusting
 
 PART = 100_000
 

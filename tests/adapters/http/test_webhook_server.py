@@ -4,50 +4,15 @@ import asyncio
 import contextlib
 import os
 import socket
-import ssl
-import time
 
 import aiohttp
 import pytest
 
-from mcs.adapters.http.webhook_certificates import CertificateAuthority
-from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.admission.pod_review import review_pod
 from mcs.errors import BadSettings
-from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
+from mcs.kubernetes.kinds import CERTIFICATE, KEY
 from mcs.names import Keys
-
-
-def material(hosts=("127.0.0.1", "localhost")):
-    return CertificateAuthority(hosts).renew_if_due({}, time.time())
-
-
-def trusting(data):
-    return ssl.create_default_context(cadata=data[CA].decode())
-
-
-@contextlib.asynccontextmanager
-async def serving(data, answer=lambda body: (200, body), paths=("/mutate",), **options):
-    async def answered(body):
-        return answer(body)
-
-    async def is_registered(path):
-        return path in paths
-
-    options = {"port": 0, **options}
-    async with WebhookServer(
-        dict.fromkeys(["/mutate", "/queries"], answered), is_registered, **options
-    ) as server:
-        await server.serve_with_certificate(data[CERTIFICATE], data[KEY])
-        yield server, f"https://127.0.0.1:{server.url_port}"
-
-
-async def post(url, body, tls):
-    async with (
-        aiohttp.ClientSession() as session,
-        session.post(url, data=body, ssl=tls) as answer,
-    ):
-        return answer.status, await answer.read()
+from tests.support.webhook_servers import material, post, serving, trusting
 
 
 async def test_the_server_presents_a_certificate_signed_by_its_ca():

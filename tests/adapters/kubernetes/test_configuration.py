@@ -1,6 +1,5 @@
 """Tests that the API server and its credentials are found as kubectl finds them."""
 
-import base64
 import datetime as dt
 import json
 import os
@@ -12,35 +11,15 @@ from kubernetes_asyncio.config import incluster_config
 
 from mcs.adapters.kubernetes.configuration import list_context_names, open_api_server_client
 from mcs.errors import BadSettings
+from tests.adapters.kubernetes.kubeconfigs import a_minute_later, b64, written
 from tests.adapters.kubernetes.plugins import Plugin
 from tools.cluster.certificates import Authority
-
-
-def written(folder, user=None, *, name="main", current="main", **cluster):
-    """Write a kubeconfig whose context, cluster and user are called `name`, and return its path."""
-    folder.mkdir(exist_ok=True)
-    file = folder / "kubeconfig"
-    content = {
-        "current-context": current,
-        "contexts": [
-            {"name": name, "context": {"cluster": name, "user": name}},
-            {"name": "lost", "context": {"cluster": "nowhere", "user": name}},
-        ],
-        "clusters": [{"name": name, "cluster": {"server": f"http://{name}:1/", **cluster}}],
-        "users": [{"name": name, "user": user or {}}],
-    }
-    file.write_text(json.dumps(content))
-    return str(file)
 
 
 async def opened(file, context=None):
     """Return the server URL and the Authorization header that result from a kubeconfig."""
     async with await open_api_server_client(file, context) as client:
         return client.url, dict(await client.get_auth_headers()).get("Authorization", "")
-
-
-def b64(data):
-    return base64.b64encode(data).decode()
 
 
 @pytest.fixture(autouse=True)
@@ -279,7 +258,3 @@ async def test_an_unsupported_auth_provider_is_rejected(tmp_path):
     user = {"auth-provider": {"name": "azure", "config": {"access-token": "hidden"}}}
     with pytest.raises(BadSettings, match=r"kubeconfig /.*azure, .*: use a credential plugin"):
         await opened(written(tmp_path, user))
-
-
-def a_minute_later(client):
-    client.configuration.refresh_api_key_hook.__self__._next_check_s = 0.0

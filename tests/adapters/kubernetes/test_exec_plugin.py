@@ -9,8 +9,8 @@ from mcs.adapters.kubernetes import exec_plugin
 from mcs.adapters.kubernetes.configuration import open_api_server_client
 from mcs.adapters.kubernetes.exec_plugin import CredentialPlugin
 from mcs.errors import BadSettings
+from tests.adapters.kubernetes.kubeconfigs import b64, written
 from tests.adapters.kubernetes.plugins import API, Plugin
-from tests.adapters.kubernetes.test_configuration import b64, written
 from tools.cluster.certificates import Authority
 
 

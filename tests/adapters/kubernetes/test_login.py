@@ -8,7 +8,7 @@ import pytest
 
 from mcs.adapters.kubernetes.configuration import open_api_server_client
 from mcs.errors import BadSettings
-from tests.adapters.kubernetes.test_configuration import a_minute_later, written
+from tests.adapters.kubernetes.kubeconfigs import a_minute_later, written
 
 
 class Issuer:

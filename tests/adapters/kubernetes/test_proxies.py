@@ -11,8 +11,8 @@ from mcs.errors import BadSettings, Unreachable
 from mcs.kubernetes.kinds import LEASES
 from mcs.ports import HttpRequest
 from tests.adapters.kubernetes.api_servers import FakeServer, lease
-from tests.adapters.kubernetes.test_oidc import Issuer
 from tests.proxy import Proxy
+from tests.support.oidc_issuer import Issuer
 from tools.cluster.certificates import Authority
 
 VARIABLES = ("HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "ALL_PROXY")

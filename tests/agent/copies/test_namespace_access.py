@@ -1,23 +1,19 @@
 """Tests for the RoleBindings that the agent creates in labeled namespaces."""
 
 from mcs.agent.copies import namespace_access
-from mcs.agent.copies.namespace_access import ROLE_BINDINGS, NamespaceAccessController
+from mcs.agent.copies.namespace_access import ROLE_BINDINGS
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import NAMESPACES
-from tests.support.members import KEYS, Log, Member, running, settled
+from tests.agent.copies.namespaces import PLAIN, access
+from tests.support.members import Log, Member, running, settled
 from tools.polling import eventually
 
 LABELLED = {"metadata": {"labels": {"multicluster-scheduler": "enabled"}}}
-PLAIN = {"metadata": {"labels": {"multicluster-scheduler": None}}}
 
 
 async def bound(member):
     listed = await member.cluster.list(ROLE_BINDINGS)
     return {item.metadata.namespace for item in listed.items}
-
-
-def access(member):
-    return NamespaceAccessController(member.cluster, member.clock, "agent", KEYS)
 
 
 async def test_the_agents_role_binding_exists_only_while_the_namespace_has_the_opt_in_label():

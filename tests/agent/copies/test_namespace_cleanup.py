@@ -15,11 +15,11 @@ from mcs.networking.gateway_slices import (
     build_endpoint_slice_manifest,
     build_endpoint_slice_spec,
 )
-from tests.agent.copies.test_copy_controller import CONFIG, SECRET, env
-from tests.agent.copies.test_namespace_access import PLAIN, access
-from tests.agent.source_services.test_controller import Clusters
+from tests.agent.copies.namespaces import PLAIN, access
+from tests.support.copying_clusters import CONFIG, SECRET, env
 from tests.support.members import KEYS, Log, Member, running
 from tests.support.service_objects import create_service
+from tests.support.source_services import Clusters
 
 
 def list_owners(cluster):

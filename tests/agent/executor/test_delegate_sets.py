@@ -7,8 +7,8 @@ from mcs.errors import NotFound
 from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.pods.delegate_sets import get_delegate_set_kind
 from mcs.names import PodKey, format_delegate_name
-from tests.agent.executor.test_executor import Target
 from tests.decisions import placements
+from tests.support.executor_target import Target
 from tests.support.members import KEYS, Home, settled
 from tools.polling import eventually
 

@@ -1,13 +1,12 @@
 """Tests for how the executor creates and deletes delegates and reports failures."""
 
 import asyncio
-import contextlib
 
 import msgspec
 import pytest
 
 from mcs.agent.executor import creations
-from mcs.agent.executor.executor import WAITING_FOR_API_SERVER, PlacementExecutor
+from mcs.agent.executor.executor import WAITING_FOR_API_SERVER
 from mcs.agent.peers.manifests import MANIFESTS_TOPIC
 from mcs.errors import Busy, ClusterError, Forbidden, NoAnswer, Unreachable
 from mcs.events.decisions import ClusterRemoved
@@ -18,53 +17,14 @@ from mcs.events.observations import (
     End,
     Phase,
 )
-from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import NAMESPACES, PODS
-from mcs.log.placement_ledger import PlacementLedger
 from mcs.names import OPEN_NAMESPACE
 from mcs.ports import Stream
 from mcs.testing.event_log import AppendOutcome
-from tests.decisions import placements
 from tests.decisions.placements import DELEGATE, ID, UID, observed, released, withdrawn
-from tests.support.members import KEYS, Home, Log, Member, SlowLog, manifest, settled
+from tests.support.executor_target import TO_C1, Target, placed
+from tests.support.members import KEYS, Home, Log, SlowLog, manifest, settled
 from tools.polling import eventually
-
-TO_C1 = delegate_channel("c1")
-
-
-def placed(attempt=1, home=None, **fields):
-    """Return a placement decision for the pod that the fake source `home` serves."""
-    digest = (home or Home()).digest
-    return msgspec.structs.replace(placements.placed(attempt), digest=digest, **fields)
-
-
-class Target(Member):
-    def __init__(self, log=None, cluster=None, connection=None, asker=None):
-        super().__init__(log or Log(), "c2", cluster, connection)
-        self.home = Home()
-        asker = asker or self.home
-        self.placements = PlacementLedger.for_target(self.connection, "c2")
-        context = self.context(placements=self.placements, sealed=asker)
-        self.executor = PlacementExecutor(context)
-        self.creates = self.deletes = 0
-        self.cluster.before = self._count
-
-    async def _count(self, request):
-        self.creates += request.verb == "create" and request.kind is PODS
-        self.deletes += request.verb == "delete" and request.kind is PODS
-
-    def decide(self, *events):
-        return self.log.decide(*events, target="c2", source="c1")
-
-    def published(self, *kinds):
-        return [event for event in self.log.published("c2", TO_C1) if isinstance(event, kinds)]
-
-    @contextlib.asynccontextmanager
-    async def acting(self, *, opted_in=True):
-        if opted_in:
-            await self.opt_in()
-        async with self.running(self.placements, self.executor):
-            yield self
 
 
 async def test_the_executor_creates_a_delegate_for_a_placement():

@@ -4,7 +4,7 @@ import pytest
 
 from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.kinds import PRIORITY_CLASSES
-from tests.agent.copies.test_copy_controller import Pair
+from tests.support.copying_clusters import Pair
 from tests.support.members import USER_POD
 from tools.polling import eventually
 

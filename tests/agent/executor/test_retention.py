@@ -9,8 +9,8 @@ from mcs.events.decisions import SchedulerHeartbeat
 from mcs.events.observations import DelegateGone, End
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.virtual_time import VirtualClock, run_virtually
-from tests.agent.executor.test_executor import TO_C1, Target, placed
 from tests.decisions.placements import ID, gone, rejected, released
+from tests.support.executor_target import TO_C1, Target, placed
 from tests.support.members import Log
 from tools.polling import eventually
 

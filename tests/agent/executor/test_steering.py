@@ -21,7 +21,7 @@ from mcs.kubernetes.pods.steering_mark import PREFERRED
 from mcs.kubernetes.pool_affinity import list_required_terms
 from mcs.ports import Patch, Stream
 from mcs.testing.nodes import add_node
-from tests.agent.local_wait.test_controller import Federation
+from tests.support.local_wait_federation import Federation
 from tests.support.members import KEYS
 from tools.polling import eventually
 

@@ -3,9 +3,9 @@
 import msgspec
 
 from mcs.errors import Forbidden
-from mcs.kubernetes.kinds import EVENTS, PODS
-from tests.agent.executor.test_executor import Target, placed
+from mcs.kubernetes.kinds import PODS
 from tests.decisions.placements import DELEGATE, ID, updated
+from tests.support.executor_target import Target, events, placed
 from tests.support.members import KEYS, USER_POD, manifest
 from tools.polling import eventually
 
@@ -25,11 +25,6 @@ def change(target, *, spec=None, status=None, **metadata):
 
 def notes(pod):
     return {k: v for k, v in (pod.metadata.annotations or {}).items() if not KEYS.is_mcs_key(k)}
-
-
-async def events(target):
-    """Return the first Event in the target, or None."""
-    return next(iter((await target.cluster.list(EVENTS)).items), None)
 
 
 async def shows(target, **annotations):

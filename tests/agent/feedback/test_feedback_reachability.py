@@ -2,38 +2,10 @@
 
 import pytest
 
-from mcs.kubernetes.kinds import PODS, SERVICES
-from tests.agent.feedback.test_feedback import Source, condition
-from tests.support.members import settled
+from mcs.kubernetes.kinds import SERVICES
+from tests.support.feedback_source import Source, condition
+from tests.support.reachable_proxies import running, service
 from tools.polling import eventually
-
-ADDRESS = {"podIPs": [{"ip": "10.0.0.7"}]}
-OWNER = {
-    "apiVersion": "apps/v1",
-    "kind": "ReplicaSet",
-    "name": "web",
-    "uid": "web",
-    "controller": True,
-}
-
-
-def service(**spec):
-    spec = {"selector": {"app": "web"}} | spec
-    return {"metadata": {"name": "web"}, "spec": spec}
-
-
-async def running(source, target="c2", owners=(OWNER,), **spec):
-    """Create a proxy with the label app=web whose delegate is running and ready."""
-    proxy = await source.proxy(**spec)
-    metadata = {"labels": {"app": "web"}, "ownerReferences": owners}
-    await source.cluster.patch(
-        PODS, proxy.names["name"], {"metadata": metadata}, namespace="default"
-    )
-    proxy.place(target)
-    proxy.observe(target=target, **ADDRESS)
-    await proxy.shows("Running")
-    await settled()
-    return proxy
 
 
 async def ready(proxy):

@@ -5,7 +5,7 @@ import pytest
 from mcs.admission.not_elected import can_be_adopted
 from mcs.errors import Conflict
 from mcs.kubernetes.kinds import NAMESPACES, PODS
-from tests.agent.feedback.test_feedback import Source, condition
+from tests.support.feedback_source import Source, condition
 from tests.support.members import KEYS, USER_POD, settled
 from tools.polling import eventually
 

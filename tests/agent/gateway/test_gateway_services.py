@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from mcs.kubernetes.kinds import PODS, SERVICES
-from tests.agent.feedback.test_feedback import condition
-from tests.agent.feedback.test_feedback_reachability import running
-from tests.agent.gateway.test_gateway import Client, Home
+from tests.support.feedback_source import condition
+from tests.support.gateway_source import Client, Home
+from tests.support.reachable_proxies import running
 from tools.polling import eventually
 
 _OTHER_LABEL = {"metadata": {"labels": {"app": "other"}}}

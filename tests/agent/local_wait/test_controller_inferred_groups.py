@@ -11,14 +11,14 @@ import pytest
 from mcs.kubernetes.kinds import CONFIG_MAPS, PODS
 from mcs.kubernetes.ownership import is_gated
 from mcs.lifecycle.local_wait import CANNOT_FOLLOW_S, FOLLOW_GROUP_S
-from tests.agent.local_wait import test_controller
+from tests.support import local_wait_federation
 from tests.support.members import KEYS
 from tools.polling import eventually
 
 RAY = {"ray.io/cluster": "ray"}
 
 
-class Federation(test_controller.Federation):
+class Federation(local_wait_federation.Federation):
     def _scheduler(self):
         self.active_scheduler = super()._scheduler()
         return self.active_scheduler

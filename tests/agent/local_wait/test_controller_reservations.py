@@ -16,7 +16,7 @@ from mcs.kubernetes.nodes.virtual_nodes import build_binding
 from mcs.kubernetes.ownership import find_hold, is_gated
 from mcs.lifecycle.local_wait import NO_DECISION_S, UNGATE_AFTER_S
 from mcs.testing.nodes import add_node
-from tests.agent.local_wait.test_controller import Federation
+from tests.support.local_wait_federation import Federation
 from tests.support.members import KEYS
 from tools.polling import eventually
 

@@ -5,7 +5,7 @@ import pytest
 from mcs.errors import Unreachable
 from mcs.events.observations import ObjectGone, ObjectObserved, ProxyObserved
 from mcs.kubernetes.kinds import NAMESPACES, SERVICE_ACCOUNTS, SERVICES
-from tests.agent.observer.test_observer import Target
+from tests.support.observer_target import Target
 from tools.polling import eventually
 
 TO = "to.multicluster-scheduler/"

@@ -8,9 +8,9 @@ from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.kinds import EVENTS, NAMESPACES
 from mcs.runtime.event_recorder import EventRecorder
 from mcs.runtime.informers.namespaces import NamespaceInformer
-from tests.agent.observer.test_observer import Target
 from tests.docs.pages import read_page
 from tests.support.members import KEYS, running
+from tests.support.observer_target import Target
 
 FAST = {"matchExpressions": [{"key": "disk", "operator": "In", "values": ["ssd"]}]}
 

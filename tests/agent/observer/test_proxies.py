@@ -12,8 +12,8 @@ from mcs.kubernetes.nodes.virtual_nodes import build_binding
 from mcs.kubernetes.objects.claim_templates import CLAIM_TEMPLATES
 from mcs.ports import Patch
 from mcs.runtime.pod_writes import post_to_pod
-from tests.agent.observer.test_observer import TO_C1, Target, placed
 from tests.support.members import KEYS
+from tests.support.observer_target import TO_C1, Target, placed
 from tools.polling import eventually
 
 

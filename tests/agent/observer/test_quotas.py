@@ -2,8 +2,8 @@
 
 from mcs.events.observations import DelegateRejected, ObjectObserved
 from mcs.kubernetes.kinds import NAMESPACES, QUOTAS
-from tests.agent.observer.test_objects import ENABLED, Cluster
-from tests.agent.observer.test_observer import TO_C1
+from tests.agent.observer.observed_objects import ENABLED, Cluster
+from tests.support.observer_target import TO_C1
 
 
 class Limited(Cluster):

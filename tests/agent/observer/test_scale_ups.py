@@ -9,9 +9,9 @@ from mcs.events.observations import DelegateObserved, NodeObserved, ProxyObserve
 from mcs.kubernetes.kinds import EVENTS
 from mcs.names import format_waiting_mark
 from mcs.runtime.timestamps import format_metav1_time
-from tests.agent.observer.test_observer import TO_C1, Target
 from tests.support.clocks import turns
 from tests.support.members import KEYS
+from tests.support.observer_target import TO_C1, Target
 from tools.polling import eventually
 
 UNSCHEDULABLE = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}

@@ -12,9 +12,9 @@ from mcs.agent.reporters.delegate_events import (
 )
 from mcs.events.observations import DelegateObserved, DelegateReported
 from mcs.kubernetes.kinds import EVENTS
-from tests.agent.observer.test_observer import TO_C1, Target
 from tests.support.clocks import turns
 from tests.support.members import running
+from tests.support.observer_target import TO_C1, Target
 from tools.polling import eventually
 
 

@@ -1,7 +1,7 @@
 """The first heartbeat of a cluster tells the scheduler in time that the cluster runs a relay."""
 
 from mcs.ports import Stream
-from tests.agent.test_controllers_identity import running
+from tests.support.lending_federation import running
 from tools.polling import eventually
 
 

@@ -8,9 +8,9 @@ from mcs.kubernetes.kinds import NODES, PODS
 from mcs.kubernetes.nodes.karpenter_pools import INITIALIZED_LABEL, KARPENTER_POOLS
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL, parse_node_pool_option
 from mcs.ports import Stream
-from tests.agent.observer.test_observer import TO_C1, Target
 from tests.support.clocks import turns
 from tests.support.members import running
+from tests.support.observer_target import TO_C1, Target
 
 A100 = parse_node_pool_option("a100=4cpu,max=2")
 UNSCHEDULABLE = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}

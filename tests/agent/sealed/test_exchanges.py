@@ -18,7 +18,7 @@ from mcs.events.observations import ClusterJoined
 from mcs.runtime.counters import COUNTERS
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.virtual_time import VirtualClock
-from tests.agent.sealed.test_streams import Pipe
+from tests.agent.sealed.pipe import Pipe
 from tests.attacks.federation import CLUSTERS, running_server
 from tests.tunnel.peers import read_all
 from tools.polling import eventually

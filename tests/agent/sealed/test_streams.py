@@ -16,32 +16,12 @@ from mcs.errors import NoAnswer, Refused, Unavailable
 from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ClusterJoined
-from mcs.ports import HttpResponse
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.virtual_time import VirtualClock
+from tests.agent.sealed.pipe import Pipe
 from tests.scheduler.terms import Agents
 from tools.polling import eventually
 from tools.servers.nats import NatsServer
-
-
-class Pipe:
-    """An in-memory `Exchange` that echoes what is written to it."""
-
-    def __init__(self, *parts, upgraded=False):
-        self.response = HttpResponse(101 if upgraded else 200, (("content-type", "text/plain"),))
-        self.queue = asyncio.Queue()
-        self.closed = False
-        for part in parts:
-            self.queue.put_nowait(part)
-
-    async def read(self):
-        return await self.queue.get()
-
-    async def write(self, data):
-        self.queue.put_nowait(data)
-
-    async def close(self):
-        self.closed = True
 
 
 class Network:

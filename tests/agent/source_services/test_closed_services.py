@@ -9,7 +9,7 @@ import pytest
 from mcs.agent.source_services.closed_services import BATCH_S, ClosedServiceWarner
 from mcs.agent.webhook.workloads import WorkloadAdmissionHandler
 from mcs.kubernetes.kinds import EVENTS
-from tests.agent.copies.test_copy_controller import CONFIG, Source, env
+from tests.support.copying_clusters import CONFIG, Source, env
 from tests.support.members import KEYS, Log
 from tests.support.service_objects import OPEN_TO_C2, create_service, open_namespace
 

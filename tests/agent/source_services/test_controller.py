@@ -1,28 +1,20 @@
 """The aliases and names of a source's Services in a target, with two in-memory clusters."""
 
 import asyncio
-import contextlib
-import itertools
 
 import msgspec
 import pytest
 
 from mcs.agent.copies import shared_services
-from mcs.agent.executor.executor import PlacementExecutor
 from mcs.agent.source_services import alias_writer, plan
 from mcs.agent.source_services.alias_writer import SETTLE_S
-from mcs.agent.source_services.catalog import CATALOG_TOPIC, CatalogResponder, CatalogResponse
-from mcs.agent.source_services.controller import IDLE_POLL_S, LINGER_S, NOT_REACHABLE, POLL_S
-from mcs.errors import Forbidden, Invalid
+from mcs.agent.source_services.catalog import CATALOG_TOPIC, CatalogResponse
+from mcs.agent.source_services.controller import IDLE_POLL_S, LINGER_S, POLL_S
 from mcs.events.observations import DelegateDelayed
-from mcs.kubernetes.kinds import EVENTS, NAMESPACES, PODS, SERVICES, ServicePort
+from mcs.kubernetes.kinds import PODS, SERVICES, ServicePort
 from mcs.networking.open_services import BACKEND_SLICES, OpenService, ServiceName
-from mcs.settings import AgentSettings
-from mcs.testing.api_server.cluster import MemoryCluster
-from tests.agent.copies.test_copy_controller import CONFIG, env, sealed
-from tests.agent.copies.test_shared_services import Cluster
-from tests.agent.executor.test_executor import Target
-from tests.support.members import KEYS, USER_POD, Log, running
+from tests.support.copying_clusters import CONFIG, env
+from tests.support.members import KEYS, USER_POD
 from tests.support.service_objects import (
     OPEN_TO_C2,
     build_endpoint,
@@ -31,125 +23,15 @@ from tests.support.service_objects import (
     open_namespace,
     set_endpoints,
 )
+from tests.support.source_services import MCS, Clusters, get_hosts, get_variables, with_command
 from tools.polling import eventually
 
-MCS = "mcs-system"
 DB_NAMES = ["db", "db.default", "db.default.svc", "db.default.svc.source.example"]
 
 
 @pytest.fixture(autouse=True)
 def _poll_copies_rarely(quick, monkeypatch):
     monkeypatch.setattr(shared_services, "POLL_S", 20.0)
-
-
-class AllocatingCluster(MemoryCluster):
-    """A cluster that assigns cluster IPs from 10.96.0.0/16, and gives aliases an endpoint."""
-
-    def __init__(self, name, clock):
-        super().__init__(name, clock)
-        self.is_relay_ready = True
-        self.refused_names = set()
-        self._addresses = (f"10.96.200.{number}" for number in itertools.count(1))
-
-    async def create(self, kind, manifest, **options):
-        if kind is not SERVICES or manifest["spec"].get("type") == "ExternalName":
-            return await super().create(kind, manifest, **options)
-        if manifest["metadata"]["name"].rpartition("-")[0] in self.refused_names:
-            raise Forbidden("exceeded quota")
-        address = manifest["spec"].get("clusterIP") or next(self._addresses)
-        if not address.startswith(("10.96.", "fd00:", "None")):
-            raise Invalid("the provided IP is not in the valid range")
-        spec = manifest["spec"] | {"clusterIP": address}
-        service = await super().create(kind, manifest | {"spec": spec}, **options)
-        if service.metadata.namespace == MCS:
-            await self.route(service)
-        return service
-
-    async def route(self, alias):
-        endpoints = [build_endpoint("10.1.0.1", ready=self.is_relay_ready)]
-        ports = [port.target_port for port in alias.spec.ports]
-        await set_endpoints(self, alias.metadata.name, endpoints, ports, MCS, alias.metadata.labels)
-
-
-class Clusters:
-    """A source `c1` that has opened the namespace `default`, and a target `c2`."""
-
-    def __init__(self):
-        self.log = Log()
-        self.source = Cluster(self.log)
-        settings = AgentSettings(cluster="c1", relay=True, cluster_domain="source.example")
-        context = self.source.context(settings=settings)
-        self.catalog = CatalogResponder(context, self.source.ledger.ledger, self.source.ready)
-        self.asker = sealed(self.log, "c2")
-        self.cluster = AllocatingCluster("c2", self.log.clock)
-        self.target = None
-        self.agent = contextlib.AsyncExitStack()
-
-    async def start_target_agent(self):
-        await self.agent.aclose()
-        target = self.target = Target(self.log, self.cluster, asker=self.asker)
-        settings = AgentSettings(cluster="c2", relay=True)
-        context = target.context(placements=target.placements, sealed=self.asker, settings=settings)
-        target.executor = PlacementExecutor(context)
-        copies = shared_services.ServiceCopyController(context)
-        await self.agent.enter_async_context(target.acting())
-        await self.agent.enter_async_context(running(copies))
-
-    @contextlib.asynccontextmanager
-    async def running(self):
-        await open_namespace(self.source.cluster)
-        await self.cluster.create(NAMESPACES, {"metadata": {"name": MCS}})
-        await create_service(self.cluster, "kubernetes", clusterIP="10.96.0.1", selector=None)
-        async with self.source.running(self.source.ledger, self.source, self.catalog), self.agent:
-            await self.start_target_agent()
-            yield self
-
-    async def serve(self, name="db", **fields):
-        return await create_service(self.source.cluster, name, **fields)
-
-    async def place(self, spec=USER_POD["spec"], *, uses_services=True, **options):
-        decide = self.log.decide
-        self.log.decide = lambda event, **subject: decide(
-            msgspec.structs.replace(event, uses_source_services=uses_services), **subject
-        )
-        try:
-            return await self.source.place(spec, **options)
-        finally:
-            self.log.decide = decide
-
-    async def start_pod(self, spec=USER_POD["spec"], **options):
-        """Place a pod, and return the spec of its delegate."""
-        placed = await self.place(spec, **options)
-        await eventually(lambda: self.target.pod(placed.delegate))
-        return (await self.cluster.read(PODS, placed.delegate, namespace="default"))["spec"]
-
-    async def end_pod(self, name="a"):
-        await self.cluster.delete(PODS, f"c1-default-{name}", namespace="default", grace_s=0)
-
-    async def list_aliases(self):
-        items = (await self.cluster.list(SERVICES, namespace=MCS)).items
-        return {item.metadata.annotations[KEYS.copy_of_annotation]: item for item in items}
-
-    async def list_names(self):
-        items = (await self.cluster.list(SERVICES, namespace="default")).items
-        return {item.metadata.name: item.spec for item in items if item.metadata.labels}
-
-    async def list_warnings(self):
-        await asyncio.sleep(1)
-        events = (await self.cluster.list(EVENTS)).items
-        return [event.message for event in events if event.reason == NOT_REACHABLE]
-
-
-def get_hosts(spec):
-    return {name: item["ip"] for item in spec.get("hostAliases", ()) for name in item["hostnames"]}
-
-
-def get_variables(spec):
-    return {item["name"]: item.get("value") for item in spec["containers"][0].get("env", ())}
-
-
-def with_command(*words):
-    return {"containers": [{"name": "main", "image": "busybox", "command": list(words)}]}
 
 
 async def test_a_delegate_gets_the_usual_names_and_variables_of_the_open_services():

@@ -10,14 +10,8 @@ from mcs.kubernetes.kinds import QUOTAS, SERVICES
 from mcs.names import ALIAS_PORTS
 from mcs.networking.alias_services import RELAY_SELECTOR_LABELS, choose_selector_labels
 from mcs.networking.open_services import BACKEND_SLICES
-from tests.agent.source_services.test_controller import (
-    MCS,
-    Clusters,
-    get_hosts,
-    get_variables,
-    with_command,
-)
 from tests.support.service_objects import create_service
+from tests.support.source_services import MCS, Clusters, get_hosts, get_variables, with_command
 
 
 async def set_quota(pair, hard):

@@ -13,10 +13,10 @@ from mcs.kubernetes.kinds import NAMESPACES, PODS, SERVICES
 from mcs.networking.stand_ins import parse_stand_in
 from mcs.ports import Patch
 from mcs.settings import AgentSettings
-from tests.agent.feedback.test_feedback import condition
-from tests.agent.feedback.test_feedback_reachability import ADDRESS, OWNER
-from tests.agent.gateway.test_gateway import HTTP, Home
+from tests.support.feedback_source import condition
+from tests.support.gateway_source import HTTP, Home
 from tests.support.members import KEYS
+from tests.support.reachable_proxies import ADDRESS, OWNER
 from tools.polling import eventually
 
 NAMESPACE = "mcs-system-stand-ins"

@@ -8,58 +8,31 @@ from mcs.events.constraints import Constraints, Taint, Toleration
 from mcs.events.decisions import (
     PlacementWithdrawn,
     PodDeferred,
-    PodPlaced,
     Policy,
     PolicyActivated,
     TerminationCause,
 )
 from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
-from mcs.events.observations import DelegateGone, End, Phase
+from mcs.events.observations import Phase
 from mcs.projections.backoff import NodePoolBackoffKey
 from mcs.projections.decision_folds import fold_decision
 from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import RULES
+from tests.decisions.capacity.autoscaled_clusters import (
+    GPU,
+    POLICY,
+    federation,
+    gpus,
+    placed,
+    places,
+    pool,
+    refused,
+    waiting,
+)
 from tests.log_builder import World, delegate, node, pod, proxy
 
 SCHEMA_WITH_AUTOSCALING = 4
-GPU = "nvidia.com/gpu"
-POLICY = Policy(max_gap_s=1000, lost_after_s=10_000, backoff_s=10)
-UNSCHEDULABLE = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
-
-
-def pool(name="a100", nodes=0, limit=2, gpus=8, **fields):
-    """Return a node pool whose nodes have eight GPUs."""
-    return NodePoolObserved(
-        name=name, nodes=nodes, limit=limit, allocatable={"cpu": 96_000, GPU: gpus}, **fields
-    )
-
-
-def gpus(uid, count=1, **fields):
-    return proxy(uid, requests={"cpu": 1000, GPU: count}, **fields)
-
-
-def federation(policy=POLICY, **pools):
-    """Return clusters that have one node without a GPU, and these node pools."""
-    world = World(policy)
-    for name in ("c1", "c2", "c3"):
-        world.join(name, node(cpu=4000), *pools.get(name, ()))
-    return world
-
-
-def places(events):
-    """Return the cluster and node of each placed pod, by UID."""
-    return {each.uid: (each.target, each.node) for each in events if isinstance(each, PodPlaced)}
-
-
-def placed(world, *pods):
-    world.proxies("c1", *pods)
-    return places(world.cycle())
-
-
-def waiting(id, **fields):
-    """Return the observation of a delegate that waits for a node."""
-    return delegate(id, problem=UNSCHEDULABLE, **fields)
 
 
 def test_a_pod_that_fits_nowhere_goes_to_a_cluster_that_can_scale_up():
@@ -209,17 +182,6 @@ def test_a_delegate_stays_for_15_minutes_if_an_autoscaler_adds_a_node_that_mcs_d
     world.tick(20)
 
     assert [type(event) for event in world.cycle()] == [PlacementWithdrawn]
-
-
-def refused(world):
-    """Make the autoscaler of c2 refuse a node for u1, so that the pod is withdrawn."""
-    placed(world, gpus("u1"))
-    world.delegates("c2", "c1", waiting("u1.1", refused=True))
-    world.tick(31)
-    withdrawals = world.cycle()
-    gone = DelegateGone(placement="u1.1", namespace="default", name="d", end=End.DELETED)
-    world.delegates("c2", "c1", gone)
-    return withdrawals
 
 
 def test_a_pod_moves_to_another_node_pool_if_the_autoscaler_refuses_to_add_a_node():

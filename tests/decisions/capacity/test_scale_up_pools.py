@@ -9,7 +9,7 @@ from mcs.events.node_pools import LabelChoices
 from mcs.events.observations import ObjectObserved
 from mcs.kubernetes.nodes.node_pools import parse_node_pool_option
 from mcs.projections.serialization import deserialize_state, serialize_state
-from tests.decisions.capacity.test_scale_up import (
+from tests.decisions.capacity.autoscaled_clusters import (
     GPU,
     federation,
     gpus,

@@ -7,8 +7,8 @@ from mcs.events.decisions import PlacementWithdrawn, PodDeferred, PodPlaced, Pol
 from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import End, Phase
 from mcs.lifecycle.local_wait import is_any_cluster_left
-from tests.decisions.test_cycle import gone, rejected
 from tests.log_builder import World, delegate, node, proxy
+from tests.support.delegate_reports import gone, rejected
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from mcs.projections.ledger import Ledger
 from mcs.query.ask import simulate_submission
 from tests.log_builder import World, excluded, node, proxy
 from tests.planning.histories import RunningPodsWorld
-from tests.planning.what_if.test_recording_simulation import record
+from tests.support.recordings import record
 
 ARGO_STEP = (
     Dependency(kind="ServiceAccount", name="runner"),

@@ -6,22 +6,13 @@ import pytest
 from mcs.events.constraints import Dependency, Taint
 from mcs.events.decisions import PodPlaced, Policy, PolicyActivated
 from mcs.events.observations import ObjectGone, ObjectObserved
-from mcs.events.tenancy import ReportedSourceRule
 from mcs.projections.state import RULES
 from tests.log_builder import World, namespace, node, proxy
-
-
-def rule(source="c1", **fields):
-    value = msgspec.json.encode(ReportedSourceRule(**fields)).decode()
-    return ObjectObserved(kind="TenancyPolicy", name=source, value=value)
+from tests.support.observed_objects import priority_class, rule
 
 
 def taken(name, value):
     return ObjectObserved(kind="NamespaceName", name=name, namespace="*", value=value)
-
-
-def priority_class(name, value="10"):
-    return ObjectObserved(kind="PriorityClass", name=name, value=value)
 
 
 def create_world(*objects):

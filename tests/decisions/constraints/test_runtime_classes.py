@@ -1,28 +1,20 @@
 """The RuntimeClass of each cluster determines on which of that cluster's nodes a pod fits."""
 
-import msgspec
 import pytest
 
 from mcs.events.constraints import Constraints, Dependency, Taint, Toleration, TopologyRule
 from mcs.events.decisions import Insufficient, PodDeferred, PodPlaced
 from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolObserved
-from mcs.events.object_values import ReportedRuntimeClass
-from mcs.events.observations import ObjectObserved
-from tests.decisions.evaluation.test_preemption import POLICY, classes
 from tests.log_builder import World, excluded, node, pod, proxy
+from tests.support.observed_objects import SANDBOX, runtime_class
+from tests.support.priorities import POLICY, classes
 
-SANDBOX = Dependency(kind="RuntimeClass", name="sandbox")
 POOL = {"labels": {"pool": "sandbox"}, "taints": (Taint(key="sandbox", effect="NoSchedule"),)}
 IN_POOL = {
     "selector": {"pool": "sandbox"},
     "tolerations": (Toleration(key="sandbox", operator="Exists"),),
 }
-
-
-def runtime_class(**settings):
-    value = msgspec.json.encode(ReportedRuntimeClass(**settings)).decode() if settings else ""
-    return ObjectObserved(kind="RuntimeClass", name="sandbox", value=value)
 
 
 def federation(*clusters):

@@ -12,8 +12,8 @@ from mcs.planning.ask.dry_run import dry_run_pods
 from mcs.planning.ask.source_cluster import SourceCluster
 from mcs.planning.workloads.discovery import find_workloads
 from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
-from tests.decisions.constraints.test_namespace_rules import priority_class, rule
 from tests.log_builder import World, delegate, namespace, node, pod, proxy
+from tests.support.observed_objects import priority_class, rule
 
 OVER_CPU = Insufficient(resource="cpu", source_limit=True)
 ONE_CPU = rule(limits={"cpu": 1000})

@@ -24,9 +24,8 @@ from mcs.kubernetes.cluster_labels import (
 )
 from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
 from tests.decisions.gang_world import GangWorld
-from tests.decisions.groups.test_gang_recovery import reject
-from tests.decisions.test_cycle import gone
 from tests.log_builder import World, delegate, deleted, excluded, node, pod, proxy
+from tests.support.delegate_reports import gone, reject
 
 REGION, ZONE = "topology.kubernetes.io/region", "topology.kubernetes.io/zone"
 

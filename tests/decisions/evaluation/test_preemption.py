@@ -4,25 +4,14 @@ import pytest
 
 from mcs.decisions.evaluation import preemption
 from mcs.decisions.recomputation import recompute_cycle
-from mcs.events.constraints import Dependency
-from mcs.events.decisions import PlacementWithdrawn, PodDeferred, PodPlaced, Policy
+from mcs.events.decisions import PlacementWithdrawn, PodDeferred, PodPlaced
 from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolObserved
-from mcs.events.observations import DelegateGone, End, ObjectObserved
-from tests.log_builder import World, delegate, node, pod, proxy
+from mcs.events.observations import DelegateGone, End
+from tests.log_builder import World, delegate, node, pod
+from tests.support.priorities import POLICY, classes, placed, urgent
 
 SCHEMA_WITH_PRIORITIES = 5
-POLICY = Policy(max_gap_s=1000, lost_after_s=10_000)
-CLASSES = {"urgent": "1000", "polite": "1000;Never", "batch": "-10", "top": "2000"}
-
-
-def of_class(name):
-    return {"dependencies": (Dependency(kind="PriorityClass", name=name),)} if name else {}
-
-
-def classes(**values):
-    each = (CLASSES | values).items()
-    return [ObjectObserved(kind="PriorityClass", name=name, value=value) for name, value in each]
 
 
 def federation(*clusters):
@@ -31,17 +20,6 @@ def federation(*clusters):
     for number, there in enumerate(clusters, 1):
         world.join(f"c{number}", node(cpu=4000), *classes(), *there)
     return world
-
-
-def placed(world, *asked):
-    """Return the target and the victims of each placed pod, by UID."""
-    world.proxies("c1", *asked)
-    events = world.cycle()
-    return {e.uid: (e.target, e.victims) for e in events if isinstance(e, PodPlaced)}
-
-
-def urgent(uid="u", cpu=2000, name="urgent", **fields):
-    return proxy(uid, cpu=cpu, **of_class(name), **fields)
 
 
 def full(*priorities):

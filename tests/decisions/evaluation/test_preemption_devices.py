@@ -5,8 +5,8 @@ import pytest
 
 from mcs.events.node_pools import NodePoolObserved
 from mcs.kubernetes.objects.devices import DEVICE_CLASS_PREFIX
-from tests.decisions.evaluation.test_preemption import POLICY, classes, placed, urgent
 from tests.log_builder import World, node, pod
+from tests.support.priorities import POLICY, classes, placed, urgent
 
 CLAIMED = f"{DEVICE_CLASS_PREFIX}gpu"
 GPU = "nvidia.com/gpu"

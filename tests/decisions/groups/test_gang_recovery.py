@@ -6,10 +6,11 @@ from mcs.events import subjects
 from mcs.events.decisions import GroupTooLarge, PlacementWithdrawn
 from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolObserved
-from mcs.events.observations import DelegateGone, DelegateRejected, End, Phase
+from mcs.events.observations import DelegateGone, End, Phase
 from mcs.text.decision_text import describe_decision
 from tests.decisions.gang_world import GangWorld, all_in
 from tests.log_builder import deleted, node, pod, proxy
+from tests.support.delegate_reports import reject, send
 
 ALL = "a0 a1 a2 a3"
 UNSCHEDULABLE = {"phase": Phase.PENDING, "node": "", "problem": "0/2 nodes are available"}
@@ -23,17 +24,6 @@ def withdrawals(world):
         for each in world.settle()
         if isinstance(each, PlacementWithdrawn)
     }
-
-
-def send(world, uids, event_type, **fields):
-    for uid in uids.split():
-        latest = world.state.ledger.get_latest_placement(uid)
-        event = event_type(placement=latest.id, namespace="default", name="d", **fields)
-        world.delegates(latest.target, "c1", event)
-
-
-def reject(world, uids):
-    send(world, uids, DelegateRejected, reason="QuotaExceeded", message="exceeded quota")
 
 
 def delete_delegates(world, uids):

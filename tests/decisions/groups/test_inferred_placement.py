@@ -16,9 +16,9 @@ from mcs.kubernetes.nodes.node_pools import parse_node_pool_option
 from mcs.planning.engine import decide_until_stable
 from mcs.query.why.explanation import describe_pod_state
 from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
-from tests.decisions.constraints.test_namespace_rules import rule
 from tests.decisions.gang_world import GangWorld, all_in
 from tests.log_builder import node, proxy
+from tests.support.observed_objects import rule
 
 GPU = {"cpu": 200, "gpu": 1}
 TOO_SMALL = Excluded(reason=Exclusion.NO_NODES, detail="that are large enough")

@@ -17,8 +17,8 @@ from mcs.names import format_virtual_node_name
 from mcs.projections.decision_folds import fold_decision
 from mcs.projections.ledger import Ledger
 from mcs.projections.state import RULES
-from tests.decisions.test_cycle import gone
 from tests.log_builder import World, delegate, node, proxy
+from tests.support.delegate_reports import gone
 
 NOT_FOUND = 'FailedMount: configmap "x" not found'
 

@@ -13,9 +13,9 @@ from mcs.events.frames import FRAME_BYTES
 from mcs.events.groups import Group
 from mcs.events.observations import NodeGone, PodObserved
 from mcs.quantities import MAX_AMOUNT
-from tests.decisions.constraints.test_namespace_rules import rule
 from tests.decisions.gpu_world import GPU, RESERVE_AFTER_S, GpuWorld, gpu_node
 from tests.log_builder import node, proxy
+from tests.support.observed_objects import rule
 
 
 def name_pods(prefix, count):

@@ -7,10 +7,9 @@ from mcs.decisions.placement import placement_cycle as placement
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import NodesReserved, ReleaseCause
 from mcs.events.groups import Group
-from tests.decisions.constraints.test_namespace_rules import rule
-from tests.decisions.constraints.test_runtime_classes import SANDBOX, runtime_class
 from tests.decisions.gpu_world import GPU, PATIENCE_S, RESERVE_AFTER_S, GpuWorld, gpu_node
 from tests.log_builder import node, proxy
+from tests.support.observed_objects import SANDBOX, rule, runtime_class
 
 LONG_AGO = "2020-01-01T00:00:00Z"
 

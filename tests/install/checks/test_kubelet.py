@@ -14,8 +14,8 @@ from mcs.kubernetes.nodes.serving_certificates import (
 )
 from mcs.kubernetes.platforms import Platform
 from mcs.testing.api_server.cluster import MemoryCluster
-from tests.install.checks.test_agent import joined, problems
 from tests.support.clocks import HandClock
+from tests.support.installation_facts import joined, problems
 
 APPROVED = {"conditions": [{"type": "Approved", "status": "True"}]}
 DENIED = {"conditions": [{"type": "Denied", "status": "True", "message": "kubelet-csr-approver"}]}

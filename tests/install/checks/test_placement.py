@@ -1,7 +1,7 @@
 """Tests for the checks of namespaces and virtual nodes that remote pods need."""
 
 from mcs.install.checks.cluster_facts import VirtualNodeFacts
-from tests.install.checks.test_agent import REACHED, joined, problems
+from tests.support.installation_facts import REACHED, joined, problems
 
 
 def test_a_virtual_node_without_an_address_is_a_warning():

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.decisions.constraints.test_namespace_rules import rule
-from tests.install.checks.test_agent import joined, problems
+from tests.support.installation_facts import joined, problems
+from tests.support.observed_objects import rule
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from mcs.install.checks.catalogue import CLUSTER_CHECKS
 from mcs.install.checks.check import CheckSeverity, run_checks
 from mcs.install.checks.cluster_facts import WebhookFacts
 from mcs.install.checks.webhook import WEBHOOK_CHECKS
-from tests.install.checks.test_agent import facts, joined, problems
+from tests.support.installation_facts import facts, joined, problems
 
 
 def test_a_certificate_that_was_not_renewed_is_a_warning():

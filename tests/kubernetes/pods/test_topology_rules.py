@@ -6,27 +6,7 @@ import pytest
 from mcs.errors import BadManifest
 from mcs.events.constraints import HOSTNAME_LABEL, MAX_TOPOLOGY_RULES, TopologyRule
 from mcs.kubernetes.pods.topology_rules import extract_topology_rules
-
-REGION = "topology.kubernetes.io/region"
-LABELS = {"app": "payroll", "revision": "7"}
-
-
-def term(key=REGION, app="payroll", **fields):
-    return {"topologyKey": key, "labelSelector": {"matchLabels": {"app": app}}, **fields}
-
-
-def spread(*terms, when="DoNotSchedule"):
-    rules = [{"maxSkew": 1, "whenUnsatisfiable": when, **each} for each in terms]
-    return {"topologySpreadConstraints": rules}
-
-
-def required(kind, *terms):
-    return {"affinity": {kind: {"requiredDuringSchedulingIgnoredDuringExecution": list(terms)}}}
-
-
-def preferred(kind, *terms, weight=30):
-    weighted = [{"weight": weight, "podAffinityTerm": each} for each in terms]
-    return {"affinity": {kind: {"preferredDuringSchedulingIgnoredDuringExecution": weighted}}}
+from tests.support.topology_specs import LABELS, REGION, preferred, required, spread, term
 
 
 def extract(spec, labels=LABELS):

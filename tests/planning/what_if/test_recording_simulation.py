@@ -16,38 +16,19 @@ from mcs.events.observations import (
     ProxyDeleting,
     ProxyGone,
 )
-from mcs.log.points_in_time import parse_point_in_time, resolve_point_in_time
-from mcs.log.reader import StreamPositions, fold
 from mcs.planning.estimate.metrics import compute_workload_metrics
 from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload
 from mcs.planning.estimate.workload_simulation import simulate_workload
 from mcs.planning.what_if.load import speed_up_recording
 from mcs.planning.what_if.outcome import compare_outcomes, compute_statistics
-from mcs.planning.what_if.recorder import WhatIfRecorder
 from mcs.planning.what_if.recording import (
-    WhatIfRecording,
     convert_workload_to_recording,
 )
 from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
-from mcs.projections.state import State
 from tests.log_builder import World, delegate, deleted, node, pod, proxy
 from tests.planning.histories import LaggingWorld, RunningPodsWorld, generate_busy_log
 from tests.random_histories import RandomWorld
-from tests.stored_log import StoredLog
-
-
-async def record(world, at="") -> WhatIfRecording:
-    """Create a recording of a log, from its first message or from the point in time `at`."""
-    log, state = StoredLog.of(world), State()
-    ends, begin_ms = await StreamPositions.from_log(log), world.observations[0][2] // 1_000_000
-    if at:
-        moment = await resolve_point_in_time(log, parse_point_in_time(at, 0.0), ends, 0.0)
-        await fold(log, state, moment.ends)
-        begin_ms = moment.time_ns // 1_000_000
-    recorder = WhatIfRecorder(begin_ms)
-    state.add_listener(recorder)
-    await fold(log, state, ends)
-    return recorder.build_recording(world.now_ns // 1_000_000)
+from tests.support.recordings import record
 
 
 @pytest.mark.parametrize("at", ["", "dec:70"])

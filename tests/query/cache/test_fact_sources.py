@@ -11,7 +11,7 @@ from mcs.query.cache.fact_sources import (
 )
 from mcs.text.log_lines import LogFormatter
 from tests.log_builder import World, delegate, node, pod, proxy
-from tests.query.why.test_explanation import lines_of
+from tests.support.explanations import lines_of
 
 EVERYTHING = StreamPositions(10**6, 10**6)
 

@@ -13,7 +13,8 @@ from mcs.query.pods.history_table import (
     history_to_json,
 )
 from tests.log_builder import proxy
-from tests.query.pods.test_pod_history import born, history, whole_life
+from tests.query.pods.pod_histories import history
+from tests.support.pod_lives import born, whole_life
 
 
 def shown(*histories):

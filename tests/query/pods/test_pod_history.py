@@ -3,14 +3,10 @@
 import pytest
 
 from mcs.events.observations import DelegateGone, DelegateRejected, End, Phase
-from mcs.query.pods.pod_history import PodStage, build_pod_history
+from mcs.query.pods.pod_history import PodStage
 from tests.log_builder import delegate, node, proxy
-from tests.support.pod_lives import BORN_NS, NAMED, born, lines_in_time, whole_life
-
-
-def history(world, uid="u1", later_s=0):
-    lines, names = lines_in_time(world)
-    return build_pod_history(uid, names.proxies[uid], lines, world.now_ns + later_s * 1_000_000_000)
+from tests.query.pods.pod_histories import history
+from tests.support.pod_lives import BORN_NS, NAMED, born, whole_life
 
 
 def seconds(found):

@@ -3,17 +3,11 @@
 import uuid
 
 from mcs.events.observations import DelegateRejected, Phase
-from mcs.query.pods.pod_trace import PodSpanBuilder
 from tests.log_builder import delegate, node, proxy
-from tests.support.pod_lives import BORN_NS, NAMED, born, lines_in_time, whole_life
+from tests.support.pod_lives import BORN_NS, NAMED, born, whole_life
+from tests.support.traces import spans_of
 
 UID = "7b0f2f4e-52f0-4b1c-9d37-0c5f3a1f6f11"
-
-
-def spans_of(world, older=()):
-    lines, _ = lines_in_time(world)
-    traces = PodSpanBuilder(older)
-    return [span for line in lines for span in traces.apply(line)]
 
 
 def durations(spans):

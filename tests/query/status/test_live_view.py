@@ -9,7 +9,7 @@ from rich.console import Console
 from rich.text import Text
 
 from mcs.query.status.live_view import LiveView
-from tests.query.status.test_live_panels import scene
+from tests.query.status.live_scenes import scene
 from tools.polling import eventually
 
 pytestmark = pytest.mark.virtual_time

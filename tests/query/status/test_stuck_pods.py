@@ -2,17 +2,8 @@
 
 from mcs.events.observations import ClusterLeft, DelegateDelayed, OperatorAction, Phase
 from mcs.query.status.stuck_pods import find_stuck_pods_and_agents
-from tests.log_builder import World, delegate, deleted, node, proxy
-
-
-def placed_on_c2(*, phase=Phase.RUNNING):
-    world = World()
-    world.join("c1", node("n1", cpu=100))
-    world.join("c2", node("n1"))
-    world.proxies("c1", proxy("u1"))
-    world.cycle()
-    world.delegates("c2", "c1", delegate("u1.1", node="n1", phase=phase))
-    return world
+from tests.log_builder import World, deleted, node, proxy
+from tests.query.status.placed_pods import placed_on_c2
 
 
 def silence(world, talking):

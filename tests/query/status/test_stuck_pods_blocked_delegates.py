@@ -4,7 +4,7 @@ from mcs.events.observations import Phase
 from mcs.query.status.stuck_pods import find_stuck_pods_and_agents
 from mcs.query.why.explanation import describe_pod_state
 from tests.log_builder import delegate, deleted
-from tests.query.status.test_stuck_pods import placed_on_c2
+from tests.query.status.placed_pods import placed_on_c2
 
 BLOCKER = "cannot be deleted: failed calling webhook"
 

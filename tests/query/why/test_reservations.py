@@ -9,7 +9,7 @@ from prometheus_client import CollectorRegistry
 from rich.console import Console
 
 from mcs.adapters.process.metrics import register_state_metrics
-from mcs.events.decisions import NodesReserved, PodDeferred, PodPlaced, Policy
+from mcs.events.decisions import NodesReserved, PodDeferred, PodPlaced
 from mcs.events.groups import Group
 from mcs.events.observations import Phase
 from mcs.log.points_in_time import parse_point_in_time, resolve_point_in_time
@@ -26,51 +26,14 @@ from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
 from mcs.text.log_lines import format_log_line
 from mcs.text.pod_names import ProxyName
 from mcs.text.styled_text import to_plain_text
-from tests.log_builder import World, delegate, node, proxy
-from tests.query.pods.test_pod_trace import spans_of
-from tests.query.status.test_status_table import shown, summarized
+from tests.log_builder import delegate
 from tests.simulator.checkers.checked_world import ManualClock
+from tests.support.log_lines import lines_of
 from tests.support.logs import WorldLog
 from tests.support.pod_lives import lines_in_time
-from tests.text.test_log_lines import lines_of
-
-GPU = "nvidia.com/gpu"
-# The log of a `World` begins at 22:13:20 on this day.
-DAY = "2023-11-14"
-
-
-def gpu_pod(uid, gpus, created="22:13:20", **fields):
-    return proxy(uid, requests={GPU: gpus}, created=f"{DAY}T{created}Z", **fields)
-
-
-def build_world(**nodes):
-    """Return a world with the source `c0`, and with targets whose nodes have these many GPUs."""
-    world = World(Policy(score="auto", reserve_after_s=20, lost_after_s=10_000))
-    world.join("c0", roles=("source",))
-    for cluster, sizes in nodes.items():
-        world.join(cluster, *(node(f"n{n}", more={GPU: size}) for n, size in enumerate(sizes, 1)))
-    return world
-
-
-def start(world, *pods):
-    """Create pods, and report that they run on the nodes that the scheduler chose."""
-    world.proxies("c0", *pods)
-    for each in world.cycle():
-        running = {"node": each.node, "requests": each.requests, "phase": Phase.RUNNING}
-        world.delegates(each.target, "c0", delegate(each.placement, **running))
-
-
-def reserve(*large, deadline_s=0):
-    """Return a world in which large pods have reserved nodes, and the pod `small` waits."""
-    world = build_world(c1=[4] * len(large))
-    start(world, *(gpu_pod(f"busy{n}", 3, deadline_s=deadline_s) for n in range(len(large))))
-    world.proxies("c0", *large)
-    world.cycle()
-    world.tick(30)
-    world.cycle()
-    world.proxies("c0", gpu_pod("small", 1, "22:13:50"))
-    world.cycle()
-    return world
+from tests.support.reserved_gpus import DAY, GPU, build_world, gpu_pod, reserve, start
+from tests.support.status_output import shown, summarized
+from tests.support.traces import spans_of
 
 
 async def why(world, uid, at=""):

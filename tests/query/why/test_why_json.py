@@ -6,8 +6,8 @@ import msgspec
 
 from mcs.query.why.why_json import explanation_to_json
 from tests.log_builder import World, node, proxy
-from tests.query.why.test_explanation import behind, explanation_of
-from tests.query.why.test_why_table import busy
+from tests.query.why.worlds import busy
+from tests.support.explanations import behind, explanation_of
 
 
 def data(world, uid):

@@ -6,8 +6,9 @@ import re
 from rich.console import Console
 
 from mcs.query.why.why_table import format_explanation
-from tests.log_builder import World, delegate, node, pod, pods, proxy
-from tests.query.why.test_explanation import behind, explanation_of
+from tests.log_builder import World, node, pod, pods, proxy
+from tests.query.why.worlds import busy
+from tests.support.explanations import behind, explanation_of
 
 WIDTH = 130
 
@@ -35,19 +36,6 @@ def test_a_waiting_pod_is_explained_with_its_last_deferral_and_its_current_verdi
         text.count("not enough cpu: requests 200m cpu, the only eligible node (n1) has 100m free")
         == 2
     )
-
-
-def busy():
-    """Return a world in which one cycle placed u1 and u2, and only u1 was bound before u3."""
-    world = World()
-    world.join("c1", node("n1", cpu=940), pod("dns", "n1", 260))
-    world.join("c2", node("n9", cpu=600))
-    world.proxies("c1", proxy("u1"), proxy("u2"))
-    world.cycle()
-    world.delegates("c1", "c1", delegate("u1.1", node="n1"))
-    world.proxies("c1", proxy("u3", cpu=300))
-    world.cycle()
-    return world
 
 
 def test_a_verdict_lists_the_events_and_bookings_it_is_based_on():

@@ -7,7 +7,7 @@ from mcs.events.observations import Phase
 from mcs.query.pods.references import parse_name_argument
 from mcs.query.why.answers import answer_in_namespace
 from mcs.runtime.timestamps import format_metav1_time
-from tests.log_builder import World, delegate, node, proxy
+from tests.log_builder import World, delegate, node, pod, proxy
 
 GPU = "nvidia.com/gpu"
 
@@ -52,3 +52,16 @@ class GpuWorld(World):
         """Return the answer of `mcs why` for a user limited to the namespace `default` of c0."""
         reference = parse_name_argument([name], "default").likeliest
         return answer_in_namespace(self.state, source, reference, **options)
+
+
+def busy():
+    """Return a world in which one cycle placed u1 and u2, and only u1 was bound before u3."""
+    world = World()
+    world.join("c1", node("n1", cpu=940), pod("dns", "n1", 260))
+    world.join("c2", node("n9", cpu=600))
+    world.proxies("c1", proxy("u1"), proxy("u2"))
+    world.cycle()
+    world.delegates("c1", "c1", delegate("u1.1", node="n1"))
+    world.proxies("c1", proxy("u3", cpu=300))
+    world.cycle()
+    return world

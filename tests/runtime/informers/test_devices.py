@@ -7,7 +7,7 @@ from mcs.events.observations import DelegateObserved, NodeObserved, PodObserved,
 from mcs.kubernetes.kinds import NODES
 from mcs.kubernetes.objects.devices import DEVICE_CLASSES, RESOURCE_CLAIMS, RESOURCE_SLICES
 from mcs.runtime.informers.devices import API_PROBE_INTERVAL_S, RECOUNT_INTERVAL_S
-from tests.agent.observer.test_observer import TO_C1, Target, placed
+from tests.support.observer_target import TO_C1, Target, placed
 
 GPU = "deviceclass.resource.kubernetes.io/gpu"
 

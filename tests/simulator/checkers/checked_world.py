@@ -156,3 +156,13 @@ class CheckedWorld(World):
 
 def container(cpu):
     return {"name": "main", "image": "i", "resources": {"requests": {"cpu": cpu}}}
+
+
+class FinalWorld(CheckedWorld):
+    def ends(self, *, of="I2"):
+        """Run the final checks, and return the violations of one invariant."""
+        return [text for text in self.found(end=True) if text.startswith(of)]
+
+    async def set_waiting_reason(self, message, *, reason="WaitingForCluster", name="p"):
+        condition = {"type": "PodScheduled", "status": "False", "reason": reason}
+        await self.status(name, conditions=[{**condition, "message": message}])

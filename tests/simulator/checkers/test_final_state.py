@@ -10,7 +10,7 @@ from mcs.lifecycle.reason_text import format_verdict
 from simulator.checkers import Violation
 from simulator.checkers.free_capacity import compute_effective_requests
 from tests.log_builder import delegate, node
-from tests.simulator.checkers.checked_world import KEYS, CheckedWorld, container
+from tests.simulator.checkers.checked_world import KEYS, FinalWorld, container
 
 DELEGATES = subjects.delegate_channel("c1")
 PLACE = {"source": "c1", "namespace": "default", "name": "p"}
@@ -19,16 +19,6 @@ DOES_NOT_FIT = "no cluster takes the pod: c1: not enough cpu on any one node"
 
 def codes(code):
     return {"containerStatuses": [{"name": "main", "state": {"terminated": {"exitCode": code}}}]}
-
-
-class FinalWorld(CheckedWorld):
-    def ends(self, *, of="I2"):
-        """Run the final checks, and return the violations of one invariant."""
-        return [text for text in self.found(end=True) if text.startswith(of)]
-
-    async def set_waiting_reason(self, message, *, reason="WaitingForCluster", name="p"):
-        condition = {"type": "PodScheduled", "status": "False", "reason": reason}
-        await self.status(name, conditions=[{**condition, "message": message}])
 
 
 async def federation(cpu="1", **proxy):

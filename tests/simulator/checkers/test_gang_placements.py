@@ -3,11 +3,12 @@
 import pytest
 
 from mcs.events import subjects
-from mcs.events.decisions import ClusterRemoved, PodPlaced
+from mcs.events.decisions import ClusterRemoved
 from mcs.events.groups import Group
 from mcs.events.observations import DelegateRejected, ResyncStarted
 from tests.log_builder import deleted, node, proxy
 from tests.simulator.checkers.checked_world import CheckedWorld
+from tests.simulator.checkers.placements import placed
 
 DELEGATES = subjects.delegate_channel("c1")
 
@@ -35,21 +36,6 @@ class GangWorld(CheckedWorld):
 
     def gang_violations(self):
         return [text for text in self.found() if "of group" in text]
-
-
-def placed(uid, target, attempt=1):
-    return PodPlaced(
-        placement=f"{uid}.{attempt}",
-        uid=uid,
-        source="c1",
-        target=target,
-        namespace="default",
-        name=f"pod-{uid}",
-        delegate=f"d-{uid}",
-        digest="d1",
-        node="n1",
-        requests={"cpu": 100},
-    )
 
 
 def test_complete_gang_in_one_cluster_is_allowed():

@@ -5,8 +5,7 @@ import pytest
 from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.pods.pod_groups import ONE_CLUSTER, SPREAD
 from tests.log_builder import node
-from tests.simulator.checkers.checked_world import KEYS, container
-from tests.simulator.checkers.test_final_state import FinalWorld
+from tests.simulator.checkers.checked_world import KEYS, FinalWorld, container
 
 INCOMPLETE = "its group waits for members: 2 are placed together, or none"
 PARTLY = "not enough capacity for the whole group"

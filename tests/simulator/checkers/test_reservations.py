@@ -8,7 +8,7 @@ from mcs.events.frames import SCHEMA
 from mcs.projections.state import RULES
 from tests.log_builder import node, pod, proxy
 from tests.simulator.checkers.checked_world import CheckedWorld
-from tests.simulator.checkers.test_gang_placements import placed
+from tests.simulator.checkers.placements import placed
 
 # The log of a `World` begins at 22:13:20 on 2023-11-14.
 NOW_S = 1_700_000_000

@@ -11,8 +11,8 @@ from mcs.install.checks.collectors.cluster import collect_cluster_facts
 from mcs.install.checks.collectors.preflight import SELF_SUBJECT_REVIEWS
 from mcs.kubernetes.kinds import WEBHOOKS
 from mcs.testing.api_server.cluster import MemoryCluster
-from tests.install.checks.test_agent import joined, problems
 from tests.log_builder import World, node
+from tests.support.installation_facts import joined, problems
 
 SETTINGS = DeploymentSettings(image="", namespace="mcs-system", nats="")
 

@@ -12,7 +12,7 @@ from mcs.install.checks.collectors.lent_accounts import (
 )
 from mcs.kubernetes.kinds import SERVICE_ACCOUNTS
 from mcs.testing.api_server.cluster import MemoryCluster
-from tests.install.checks.test_agent import joined, problems
+from tests.support.installation_facts import joined, problems
 
 TO_C2 = "to.multicluster-scheduler/c2"
 RUNNER = {"kind": "ServiceAccount", "name": "runner", "namespace": "default"}
