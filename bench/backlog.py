@@ -37,7 +37,8 @@ from mcs.events.observations import NodeObserved, PodGone, PodObserved, ProxyObs
 from mcs.ports import StoredMessage
 from mcs.settings import SchedulerSettings
 
-_EVENTS_PER_FRAME: Final = 100
+# The number of reports that an agent queues while its previous append is in flight.
+_EVENTS_PER_BURST: Final = 100
 _FILLER_REQUESTS: Final = {"cpu": 63_000, "memory": 1 << 30}
 # A node has 64 cores, so exactly one such pod fits on an empty node.
 _QUEUED_SHAPE: Final = PodShape({"cpu": 33_000, "memory": 1 << 28})
@@ -119,8 +120,8 @@ class FullFederation:
             event = build_proxy_observed(self._submitted, pod_shapes[number % len(pod_shapes)])
             self._submitted += 1
             events.append(_replace_fields(event, overrides) if overrides else event)
-        for batch in split_into_chunks(events, _EVENTS_PER_FRAME):
-            self.feed.observe(self.names[0], subjects.PROXY, *batch)
+        for batch in split_into_chunks(events, _EVENTS_PER_BURST):
+            self.feed.publish(self.names[0], subjects.PROXY, batch)
         if settled:
             self.settle()
 
@@ -248,7 +249,7 @@ def report_fairness(report: Report, make_queue: Callable[[], FullFederation], po
 
 
 def _build_expensive_shape() -> PodShape:
-    """Return a shape with the longest allowed node affinity, which no node satisfies."""
+    """Return a shape that no node satisfies, with twice as much affinity as an agent accepts."""
     terms = tuple(
         NodeSelectorTerm(
             labels=(Requirement(key=f"key-{number}", operator="In", values=("a", "b", "c")),)

@@ -1,8 +1,8 @@
 """A writer of numbered and chained observation frames, for federations of any size.
 
 `ObservationWriter` passes each message to a callback, which can fold it, collect it, or send it to
-a server. It shares no code with the agent's publisher, so that benchmarks of other components do
-not measure the publisher too.
+a server. It does not run the agent's publisher, so that benchmarks of other components do not
+measure the publisher too.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ from typing import Final, TypeVar
 
 from bench.shapes import PodShape
 from mcs.events import codec, subjects
-from mcs.events.frames import ObservationFrame, digest
+from mcs.events.frame_content import FrameContent
+from mcs.events.frames import SCHEMA, ObservationFrame, digest
 from mcs.events.observations import (
     ClusterHeartbeat,
     ClusterJoined,
@@ -73,6 +74,16 @@ class ObservationWriter:
         for batch in split_into_chunks(events, EVENTS_PER_FRAME):
             self.observe(cluster, channel, *batch)
         self.observe(cluster, channel, ResyncCompleted(started=started))
+
+    def publish(self, cluster: str, channel: str, events: Iterable[Observation]) -> None:
+        """Write events in as many frames as they need, encoded and split as an agent does it."""
+        content = FrameContent(SCHEMA)
+        for event in events:
+            if not content.add(event):
+                self.observe(cluster, channel, *content.get_frame_events())
+                content = FrameContent(SCHEMA)
+                content.add(event)
+        self.observe(cluster, channel, *content.get_frame_events())
 
     def observe(self, cluster: str, channel: str, *events: Observation) -> int:
         """Write one frame, and return its sequence number.

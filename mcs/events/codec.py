@@ -6,6 +6,7 @@ of its frame are still decoded. A frame whose header cannot be decoded raises `B
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final, TypeVar
 
 import msgspec
@@ -14,8 +15,9 @@ from mcs.errors import BadFrame, BadSubject
 from mcs.events import subjects
 from mcs.events.decisions import Decision
 from mcs.events.event import Count, LogPosition
+from mcs.events.features import get_features
 from mcs.events.frames import DecisionFrame, ObservationFrame
-from mcs.events.observations import Observation, UnknownEvent
+from mcs.events.observations import Observation, ProxyObserved, UnknownEvent
 
 T = TypeVar("T")
 
@@ -34,6 +36,20 @@ _decision: msgspec.json.Decoder[Decision] = msgspec.json.Decoder(Decision)
 
 class _Tag(msgspec.Struct):
     type: str = ""
+
+
+class _ConstraintsReference(msgspec.Struct):
+    same_as: Count | None = None
+
+
+class _ReferringReport(msgspec.Struct):
+    """The part of a `proxy.observed` event that can refer to another event (see `FrameContent`)."""
+
+    constraints: _ConstraintsReference | None = None
+
+
+_REFERENCE_KEY: Final = b'"same_as"'
+_referring_report = msgspec.json.Decoder(_ReferringReport)
 
 
 class _ObservationHeader(msgspec.Struct):
@@ -82,11 +98,14 @@ def decode_observation(
     except BadSubject as error:
         raise BadFrame(str(error)) from error
     unknown: tuple[UnknownEvent, ...] = ()
-    try:
-        frame = _observations.decode(data)
-    except UNREADABLE:
-        # Decode the events one by one, so that a single bad event does not hide the others.
+    if channel == subjects.PROXY and _REFERENCE_KEY in data:
         frame, unknown = _decode_observation_leniently(data)
+    else:
+        try:
+            frame = _observations.decode(data)
+        except UNREADABLE:
+            # Decode the events one by one, so that a single bad event does not hide the others.
+            frame, unknown = _decode_observation_leniently(data)
     # A sender can write any cluster name into a frame, but NATS lets each cluster publish only on
     # its own subjects. Refuse a frame whose cluster or channel differs from its NATS subject.
     if (frame.cluster, frame.channel) != (cluster, channel):
@@ -114,7 +133,7 @@ def decode_decision(subject: str, data: bytes) -> tuple[DecisionFrame, tuple[Unk
         header = msgspec.json.decode(data, type=_DecisionHeader)
     except UNREADABLE as error:
         raise BadFrame(f"unreadable decision frame on {subject}: {error}") from error
-    events, unknown = _decode_events(header.events, _decision)
+    events, unknown = _decode_events(header.events, lambda raw, _: _decision.decode(raw))
     fields = {name: getattr(header, name) for name in header.__struct_fields__ if name != "events"}
     return DecisionFrame(events=events, **fields), unknown
 
@@ -124,22 +143,43 @@ def _decode_observation_leniently(data: bytes) -> tuple[ObservationFrame, tuple[
         header = msgspec.json.decode(data, type=_ObservationHeader)
     except UNREADABLE as error:
         raise BadFrame(f"unreadable observation frame: {error}") from error
-    events, unknown = _decode_events(header.events, _observation)
+    if get_features(header.schema).shared_constraints:
+        events, unknown = _decode_events(header.events, _decode_and_resolve_reference)
+    else:
+        events, unknown = _decode_events(header.events, lambda raw, _: _observation.decode(raw))
     fields = {name: getattr(header, name) for name in header.__struct_fields__ if name != "events"}
     return ObservationFrame(events=events, **fields), unknown
 
 
+def _decode_and_resolve_reference(raw: msgspec.Raw, earlier: dict[int, Observation]) -> Observation:
+    """Decode an observation, and fill in constraints that an earlier event of its frame holds."""
+    event = _observation.decode(raw)
+    if not isinstance(event, ProxyObserved) or event.constraints.affinity != ():
+        return event
+    reference = _referring_report.decode(raw).constraints
+    if reference is None or reference.same_as is None:
+        return event
+    first = earlier.get(reference.same_as)
+    if not isinstance(first, ProxyObserved):
+        raise msgspec.ValidationError(
+            f"the constraints refer to event {reference.same_as} of the frame, "
+            "which is not an earlier, readable proxy.observed event"
+        )
+    return msgspec.structs.replace(event, constraints=first.constraints)
+
+
 def _decode_events(
-    raws: list[msgspec.Raw], decoder: msgspec.json.Decoder[T]
+    raws: list[msgspec.Raw], decode: Callable[[msgspec.Raw, dict[int, T]], T]
 ) -> tuple[tuple[T, ...], tuple[UnknownEvent, ...]]:
-    events: list[T] = []
+    """Decode each event. `decode` also receives the earlier readable events, by position."""
+    events: dict[int, T] = {}
     unknown: list[UnknownEvent] = []
-    for raw in raws:
+    for position, raw in enumerate(raws):
         try:
-            events.append(decoder.decode(raw))
+            events[position] = decode(raw, events)
         except UNREADABLE as error:
             unknown.append(UnknownEvent(tag=_read_tag(raw), error=str(error)))
-    return tuple(events), tuple(unknown)
+    return tuple(events.values()), tuple(unknown)
 
 
 def _read_tag(raw: msgspec.Raw) -> str:

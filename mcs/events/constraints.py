@@ -15,6 +15,9 @@ HOSTNAME_LABEL: Final = "kubernetes.io/hostname"
 MAX_TOPOLOGY_RULES: Final = 8
 """The most topology rules of one pod that the scheduler applies."""
 
+LARGE_CONSTRAINTS_BYTES: Final = 2048
+"""The size of the JSON from which pods share their constraints. State digests depend on it."""
+
 
 class Toleration(EventPart, frozen=True, kw_only=True):
     """An entry of a pod's `spec.tolerations`.

@@ -36,6 +36,7 @@ class SchemaFeatures(NamedTuple):
         stable_pauses: Every cycle evaluates the pods whose reservation is paused.
         whole_queue: Every cycle considers all waiting pods and all clusters, in queue order.
             Reservations and the reasons for waiting are reviewed a few at a time.
+        shared_constraints: Frames and the state hold equal large constraints only once.
         shared_reasons: A deferral applies to all pods of an equivalence class.
         topology_everywhere: Topology rules also apply to inferred groups and to relocation.
     """
@@ -58,6 +59,7 @@ class SchemaFeatures(NamedTuple):
     elect_labels: Annotated[bool, 9]
     stable_pauses: Annotated[bool, 11]
     whole_queue: Annotated[bool, 12]
+    shared_constraints: Annotated[bool, 12]
     shared_reasons: Annotated[bool, 12]
     topology_everywhere: Annotated[bool, 12]
 

@@ -14,9 +14,8 @@ There are two exceptions:
 from __future__ import annotations
 
 from collections.abc import Callable
-from copy import copy
 from functools import cache
-from typing import Any, NamedTuple, TypeVar, get_args
+from typing import Any, TypeVar, get_args
 
 import msgspec
 from msgspec.structs import FieldInfo, fields, force_setattr
@@ -26,18 +25,7 @@ from mcs.events.event import Event, EventPart
 S = TypeVar("S", bound=msgspec.Struct)
 
 _always_hashed: dict[type, frozenset[str]] = {}
-
-
-class _Omissions(NamedTuple):
-    """The fields of a struct type that may have to be left out when the struct is hashed.
-
-    Attributes:
-        defaults: The name and default of each added field.
-        nested: The names of the fields that can contain another struct with added fields.
-    """
-
-    defaults: tuple[tuple[str, object], ...]
-    nested: tuple[str, ...]
+_hashed_by_digest: dict[type, tuple[str, str]] = {}
 
 
 def mark_fields_always_hashed(*names: str) -> Callable[[type[S]], type[S]]:
@@ -57,16 +45,24 @@ def mark_fields_always_hashed(*names: str) -> Callable[[type[S]], type[S]]:
     return register
 
 
+def mark_field_hashed_by_digest(name: str, digest_name: str) -> Callable[[type[S]], type[S]]:
+    """Return a class decorator that omits a large field while an added field holds its digest."""
+
+    def register(cls: type[S]) -> type[S]:
+        _hashed_by_digest[cls] = name, digest_name
+        return cls
+
+    return register
+
+
 def omit_new_fields_at_default(value: Any) -> Any:
     """Prepare a value for hashing by omitting newly added fields that have their default.
 
     The argument is not changed. The result is only fit for encoding.
     """
-    # Check for integers first, because most of the values that are hashed in a cycle are integers.
-    if type(value) is int:
-        return value
     if isinstance(value, msgspec.Struct):
-        return _omit_from_struct(value) if has_fields_omitted_from_hash(type(value)) else value
+        omit = build_field_omitter(type(value))
+        return value if omit is None else omit(value)
     if isinstance(value, dict):
         return {key: omit_new_fields_at_default(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
@@ -75,38 +71,36 @@ def omit_new_fields_at_default(value: Any) -> Any:
 
 
 @cache
-def has_fields_omitted_from_hash(cls: type) -> bool:
-    """Return whether a struct type has fields that are not hashed while at their default.
-
-    Nested struct types count too.
+def build_field_omitter(cls: type) -> Callable[[Any], Any] | None:
+    """Return a faster `omit_new_fields_at_default` for one type, or None if it omits nothing.
 
     Raises:
-        TypeError: One of the structs is array-like.
+        TypeError: The struct or one of its nested structs is array-like.
     """
-    return _contains_added_fields(cls, set())
+    if not _contains_added_fields(cls, set()):
+        return None
+    assert issubclass(cls, msgspec.Struct)
+    defaults = [(field.name, _get_default(field)) for field in _list_added_fields(cls)]
+    nested = [field.name for field in fields(cls) if _contains_added_fields(field.type, set())]
+    large_name, digest_name = _hashed_by_digest.get(cls, ("", ""))
+    assign = force_setattr if cls.__struct_config__.frozen else setattr
+    unset = msgspec.UNSET
 
+    def omit(struct: Any) -> Any:
+        hashed = struct.__copy__()
+        for name in nested:
+            if value := getattr(struct, name):
+                assign(hashed, name, omit_new_fields_at_default(value))
+        # Compare with the defaults by equality. The `omit_defaults` option of msgspec compares by
+        # identity, so two equal values could be encoded differently and get different digests.
+        for name, default in defaults:
+            if getattr(struct, name) == default:
+                assign(hashed, name, unset)
+            elif name == digest_name:
+                assign(hashed, large_name, unset)
+        return hashed
 
-def _omit_from_struct(struct: msgspec.Struct) -> msgspec.Struct:
-    omissions = _find_omissions(type(struct))
-    hashed = copy(struct)
-    for name in omissions.nested:
-        force_setattr(hashed, name, omit_new_fields_at_default(getattr(struct, name)))
-    # Compare with the defaults by equality. The `omit_defaults` option of msgspec compares by
-    # identity, so two equal values could be encoded differently and get different digests.
-    for name, default in omissions.defaults:
-        if getattr(struct, name) == default:
-            force_setattr(hashed, name, msgspec.UNSET)
-    return hashed
-
-
-@cache
-def _find_omissions(cls: type[msgspec.Struct]) -> _Omissions:
-    return _Omissions(
-        defaults=tuple((field.name, _get_default(field)) for field in _list_added_fields(cls)),
-        nested=tuple(
-            field.name for field in fields(cls) if _contains_added_fields(field.type, set())
-        ),
-    )
+    return omit
 
 
 def _contains_added_fields(annotation: Any, visited: set[type]) -> bool:

@@ -6,6 +6,7 @@ import sys
 
 import msgspec
 
+from mcs.events.constraints import Constraints
 from mcs.events.decisions import GroupVerdict, NodesReleased
 from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.objects.dependencies import select_dependencies_required_in_target
@@ -29,6 +30,7 @@ from mcs.projections.proxy import (
 )
 from mcs.projections.replicas import ReplicaIndex
 from mcs.projections.scheduling_queue import SchedulingQueue
+from mcs.projections.shared_constraints import SharedConstraints, remove_shared_constraints
 
 
 class ProxyTableDump(msgspec.Struct):
@@ -37,6 +39,7 @@ class ProxyTableDump(msgspec.Struct):
     proxies: list[Proxy] = []
     users: dict[str, str] = {}
     workloads: dict[str, str] = {}
+    constraints: dict[str, Constraints] = {}
 
 
 class ProxyTable:
@@ -67,6 +70,7 @@ class ProxyTable:
         self.changed: dict[str, None] = {}
         self.bound_locally: dict[str, None] = {}
         self._ledger = ledger
+        self._constraints = SharedConstraints()
         self._digest: TableDigest[str] = TableDigest()
 
     def find(self, source: str, namespace: str, name: str) -> list[Proxy]:
@@ -78,7 +82,13 @@ class ProxyTable:
     # -- Observations ----------------------------------------------------------------------------
 
     def observe(
-        self, source: str, event: ProxyObserved, resync_sequence: int, *, can_be_held: bool = False
+        self,
+        source: str,
+        event: ProxyObserved,
+        resync_sequence: int,
+        *,
+        can_be_held: bool = False,
+        share_constraints: bool = False,
     ) -> None:
         """Add or update a proxy from an agent's report, keeping earlier scheduling decisions."""
         proxy = Proxy(
@@ -109,6 +119,9 @@ class ProxyTable:
         previous = self.proxies.get(event.uid)
         if previous is not None:
             _copy_scheduler_fields(previous, proxy)
+            self._constraints.release(previous)
+        if share_constraints:
+            self._constraints.share(proxy)
         if event.ended:
             proxy.phase = ENDED
         self.proxies[event.uid] = proxy
@@ -273,6 +286,7 @@ class ProxyTable:
             proxy.phase = phase
             if proxy.presence is GONE and live is None:
                 del self.proxies[uid]
+                self._constraints.release(proxy)
                 proxy = None
                 if uid in self.users:
                     del self.users[uid]
@@ -300,7 +314,10 @@ class ProxyTable:
     def dump(self) -> ProxyTableDump:
         """Return the backlog's content for a snapshot, without copying the content."""
         return ProxyTableDump(
-            proxies=list(self.proxies.values()), users=self.users, workloads=self.workloads
+            proxies=list(map(remove_shared_constraints, self.proxies.values())),
+            constraints=dict(sorted(self._constraints.by_digest.items())),
+            users=self.users,
+            workloads=self.workloads,
         )
 
     def restore(self, dump: ProxyTableDump, elapsed_ms: int) -> None:
@@ -308,6 +325,7 @@ class ProxyTable:
         self.queue.now_ms = elapsed_ms
         self.users = dump.users
         self.workloads = dump.workloads
+        self._constraints.restore(dump.constraints, dump.proxies)
         for proxy in dump.proxies:
             self.proxies[proxy.uid] = proxy
             self.refresh_phase_and_indexes(proxy.uid)

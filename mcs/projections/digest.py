@@ -13,7 +13,7 @@ from typing import Final, Generic, TypeVar
 
 import msgspec
 
-from mcs.projections.added_fields import has_fields_omitted_from_hash, omit_new_fields_at_default
+from mcs.projections.added_fields import build_field_omitter
 
 K = TypeVar("K")
 _MODULUS: Final = 1 << 128
@@ -30,6 +30,7 @@ class TableDigest(Generic[K]):
         self._hashes: dict[K, int] = {}
         self._marked: dict[K, None] = {}
         self._total = 0
+        self._text = f"{0:032x}"
 
     def mark_changed(self, key: K) -> None:
         """Mark a table entry as added, changed or removed, so that `compute` rehashes it."""
@@ -53,23 +54,21 @@ class TableDigest(Generic[K]):
         Args:
             get_entry: A function that returns the entry for a key, or None if it was removed.
         """
+        if not self._marked:
+            return self._text
         total, hashes, encoded = self._total, self._hashes, bytearray()
-        # Before an entry is hashed, it is checked for newly added fields that the digest must omit.
-        # All entries of a table have the same type. If that type has no such fields, `plain_type`
-        # stores the type, and the check is skipped for the remaining entries.
-        plain_type: type | None = None
+        # The entries of a table have the same type, so the omitter is looked up only once.
+        entry_type: type | None = None
+        omit = None
         for key in self._marked:
             if key in hashes:
                 total -= hashes.pop(key)
             entry = get_entry(key)
             if entry is not None:
-                if type(entry) is not plain_type:
-                    entry_type: type = type(entry)
-                    if has_fields_omitted_from_hash(entry_type):
-                        entry = omit_new_fields_at_default(entry)
-                    else:
-                        plain_type = entry_type
-                _encoder.encode_into((key, entry), encoded)
+                if type(entry) is not entry_type:
+                    entry_type = type(entry)
+                    omit = build_field_omitter(entry_type)
+                _encoder.encode_into((key, entry if omit is None else omit(entry)), encoded)
                 # Copying an empty hash object is faster than creating one.
                 hashed = _empty_hash.copy()
                 hashed.update(encoded)
@@ -77,7 +76,8 @@ class TableDigest(Generic[K]):
                 total += value
         self._marked.clear()
         self._total = total % _MODULUS
-        return f"{self._total:032x}"
+        self._text = f"{self._total:032x}"
+        return self._text
 
 
 def combine_digests(*digests: str) -> str:

@@ -38,7 +38,7 @@ class EquivalenceKey(NamedTuple):
         source: The cluster in which the pods were created.
         namespace: The namespace of the pods.
         pin: The only cluster in which they may run, if any.
-        shape: Their requests and constraints, encoded as JSON.
+        shape: Their requests and constraints, encoded as JSON. A digest can replace the latter.
         blocked: The clusters that are backed off, each with the reason and `Backoff.known_objects`.
         group: The name of their group, if any.
         conflict: The value that keeps them off the nodes of other members (see `Group.conflict`).

@@ -205,7 +205,8 @@ def _observe_proxy(
         name = (frame.cluster, event.namespace, group.name)
         run = choose_run(backlog.queue.runs.get(name, {}), group)
     can_be_held = get_features(min(frame.schema, state.schema)).ungated_pods
-    backlog.observe(frame.cluster, event, resync, can_be_held=can_be_held)
+    shares = state.features.shared_constraints
+    backlog.observe(frame.cluster, event, resync, can_be_held=can_be_held, share_constraints=shares)
     if run is not None:
         inherit_gang_failures(state, backlog.proxies[event.uid])
         join_run(backlog, backlog.proxies[event.uid], run)

@@ -22,7 +22,7 @@ from mcs.events.constraints import Constraints, Dependency
 from mcs.events.decisions import GroupVerdict
 from mcs.events.groups import Group
 from mcs.names import GATE
-from mcs.projections.added_fields import mark_fields_always_hashed
+from mcs.projections.added_fields import mark_field_hashed_by_digest, mark_fields_always_hashed
 from mcs.projections.equivalence import QueueOrder, VerdictsByCluster, WaitingReasons
 from mcs.projections.groups import GroupKey
 from mcs.quantities import Resources
@@ -142,6 +142,7 @@ class Backoff(msgspec.Struct, gc=False):
     "needs missing group problem resync phase presence release deleting grace_s attempts",
     "backoff deferred deferred_group",
 )
+@mark_field_hashed_by_digest("constraints", "constraints_digest")
 class Proxy(msgspec.Struct, gc=False):
     """A proxy as last observed, and the decisions made about it.
 
@@ -167,6 +168,8 @@ class Proxy(msgspec.Struct, gc=False):
         local_node: The node to which the source's own scheduler has bound the waiting pod.
         awaits_node: Whether the source's autoscaler is adding a node for the waiting pod.
         uses_target_identity: Whether the pod declines a ServiceAccount that its source lends.
+        constraints_digest: The digest of its constraints if they are shared with other proxies (see
+            `SharedConstraints`). A copy of the proxy with other constraints must clear this field.
         deadline_s: The longest time for which the pod can occupy a node, or 0 if there is no limit.
         reservation_stalls: The number of its node reservations that have stalled. The number is
             updated when a reservation ends.
@@ -208,6 +211,7 @@ class Proxy(msgspec.Struct, gc=False):
     awaits_node: bool = False
     gathers_until_ms: int = 0
     uses_target_identity: bool = False
+    constraints_digest: str = ""
     deadline_s: int = 0
     reservation_stalls: int = 0
     stalled_nodes: tuple[tuple[str, str], ...] = ()

@@ -162,7 +162,7 @@ class SchedulingQueue:
             source=proxy.source,
             namespace=proxy.namespace,
             pin=proxy.pinned_to,
-            shape=_encoder.encode((proxy.requests, proxy.constraints)),
+            shape=_encoder.encode((proxy.requests, proxy.constraints_digest or proxy.constraints)),
             blocked=tuple(blocked),
             problem=proxy.problem,
             group=f"{proxy.group.name}/{proxy.group_run}" if proxy.group else "",

@@ -266,6 +266,8 @@ class State(ProjectionTables):
 
     def digest(self) -> str:
         """Compute the digest of the complete state. Call this only between two cycles."""
+        # Events and their parts, such as the policy and the reservations, omit their own defaults.
+        omit = omit_new_fields_at_default
         scalars = (
             self.elapsed_ms,
             self.now_ns,
@@ -273,14 +275,14 @@ class State(ProjectionTables):
             self.rules,
             self.schema,
             self.policy,
-            self.compaction,
+            omit(self.compaction),
             list(self.commands),
-            sorted(self.skipped.items()),
+            omit(sorted(self.skipped.items())),
             # Versions before event schema 2 did not hash the back-offs or the `outdated` flag. Both
             # are omitted while they are unset, so that the digests in older logs still match.
-            *([self.rests.known] if self.rests.known else ()),
+            *([omit(self.rests.known)] if self.rests.known else ()),
             *([self.outdated] if self.outdated else ()),
-            *([self.failed_gangs] if self.failed_gangs else ()),
+            *([omit(self.failed_gangs)] if self.failed_gangs else ()),
             *([self.node_reservations] if self.node_reservations else ()),
         )
         return combine_digests(
@@ -289,7 +291,7 @@ class State(ProjectionTables):
             self.objects.digest(),
             self.backlog.digest(),
             self.ledger.digest(),
-            msgspec.json.encode(omit_new_fields_at_default(scalars), order="sorted").decode(),
+            msgspec.json.encode(scalars, order="sorted").decode(),
         )
 
     def _advance_time(self, time_ns: int) -> None:

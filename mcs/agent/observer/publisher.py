@@ -17,14 +17,13 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, cast
-
-import msgspec
+from typing import Final
 
 from mcs.errors import TooLarge, Unavailable, Uncertain
 from mcs.events import codec, subjects
 from mcs.events.downgrades import downgrade
-from mcs.events.frames import FRAME_BYTES, SCHEMA, ObservationFrame, digest
+from mcs.events.frame_content import FrameContent
+from mcs.events.frames import SCHEMA, ObservationFrame, digest
 from mcs.events.observations import Observation, ResyncStarted
 from mcs.ports import Clock
 from mcs.runtime.counters import COUNTERS
@@ -47,7 +46,6 @@ Append = Callable[[Sequence[tuple[str, bytes]]], Awaitable[int]]
 _STOPPED: Final = "cannot append events to the log: the publisher of this epoch has stopped"
 _OVERFLOW: Final = "too many events queued up while the log was unavailable"
 _logger = logging.getLogger(__name__)
-_encoder = msgspec.json.Encoder()
 
 
 class ObservationPublisher:
@@ -108,7 +106,7 @@ class ObservationPublisher:
                 if not starts:
                     self.offer(channel, ResyncStarted(reason="first use"))
                     self.on_open(channel)
-            self._enqueue(channel, msgspec.Raw(_encoder.encode(event)), first=starts)
+            self._enqueue(channel, event, first=starts)
 
     def set_schema_version(self, schema: int) -> bool:
         """Set the schema version for later events, and return whether it changed."""
@@ -160,30 +158,29 @@ class ObservationPublisher:
                     if self._overflowed:
                         raise Unavailable(_OVERFLOW)
                     self._in_flight = self._queue.popleft()
-                    self._queued_bytes -= self._in_flight.size
+                    self._queued_bytes -= self._in_flight.content.size
                     await self._store(self._in_flight)
                     self._in_flight = None
                 self._wake.clear()
         finally:
             self._stop()
 
-    def _enqueue(self, channel: str, event: msgspec.Raw, *, first: bool) -> None:
-        """Queue one encoded event, in a new frame if `first` is set.
+    def _enqueue(self, channel: str, event: Observation, *, first: bool) -> None:
+        """Queue one event, in a new frame if `first` is set.
 
         A `ResyncStarted` event must be the first event of its frame.
         """
-        # The extra byte is the comma between two events.
-        size = len(event) + 1
         if self._stopped or self._overflowed:
             return
         tail = self._queue[-1] if self._queue else None
-        full = tail is not None and tail.size + size > FRAME_BYTES
-        if tail is None or (tail.channel, tail.schema) != (channel, self._schema) or full or first:
-            tail = _Batch(channel, self._schema)
+        if tail is None or (tail.channel, tail.content.schema) != (channel, self._schema) or first:
+            tail = None
+        size_before = tail.content.size if tail else 0
+        if tail is None or not tail.content.add(event):
+            tail, size_before = _Batch(channel, FrameContent(self._schema)), 0
+            tail.content.add(event)
             self._queue.append(tail)
-        tail.events.append(event)
-        tail.size += size
-        self._queued_bytes += size
+        self._queued_bytes += tail.content.size - size_before
         # Enforce the backlog limit only while appends fail, because a large resync can exceed the
         # limit in normal operation.
         self._overflowed = self._failing and self._queued_bytes > self._backlog_bytes
@@ -194,16 +191,14 @@ class ObservationPublisher:
         subject = subjects.observation(self._cluster, batch.channel)
         number, previous = self._next.get(batch.channel, (0, ""))
         frame = ObservationFrame(
-            schema=batch.schema,
+            schema=batch.content.schema,
             cluster=self._cluster,
             epoch=self.epoch,
             channel=batch.channel,
             number=number,
             previous=previous,
             at=format_metav1_micro_time(self._clock.now()),
-            # `batch.events` holds events that are already encoded, as `msgspec.Raw` values. The
-            # cast is safe because msgspec copies such values into the encoded frame unchanged.
-            events=cast("tuple[Observation, ...]", tuple(batch.events)),
+            events=batch.content.get_frame_events(),
         )
         data = codec.encode(frame)
         try:
@@ -213,7 +208,7 @@ class ObservationPublisher:
             return
         self._next[batch.channel] = number + 1, digest(subject, data)
         batch.stored.set_result(sequence)
-        _logger.debug("appended %d events to %s as %d", len(batch.events), subject, sequence)
+        _logger.debug("appended %d events to %s as %d", len(frame.events), subject, sequence)
 
     async def _append_with_retry(self, subject: str, data: bytes) -> int:
         """Append an encoded frame, and retry with back-off until the log confirms the append."""
@@ -237,26 +232,23 @@ class ObservationPublisher:
             wait_s = min(2 * wait_s, MAX_BACKOFF_S)
 
     def _split(self, batch: _Batch, error: TooLarge) -> None:
-        """Requeue an oversized batch as two halves.
+        """Requeue an oversized batch in smaller parts.
 
         A single event that is too large is dropped, so that it does not block the others.
         """
-        if len(batch.events) == 1:
-            head = bytes(batch.events[0])[:120]
+        if len(batch.content.events) == 1:
+            head = bytes(batch.content.events[0])[:120]
             _logger.error("dropped an event that is too large (%s): %r…", error, head)
-            batch.stored.set_exception(TooLarge(f"one event of {batch.size} bytes: {error}"))
+            batch.stored.set_exception(
+                TooLarge(f"one event of {batch.content.size} bytes: {error}")
+            )
             return
-        half = len(batch.events) // 2
-        first, second = (_Batch(batch.channel, batch.schema) for _ in range(2))
-        for part, events in (first, batch.events[:half]), (second, batch.events[half:]):
-            part.events = events
-            part.size = sum(len(event) + 1 for event in events)
-            self._queued_bytes += part.size
-        # The batch was too large and has been split into two halves. Callers are waiting on the
-        # future `batch.stored`, which must complete only when all events are stored. The second
-        # half is stored last, so it takes over that future.
-        second.stored = batch.stored
-        self._queue.extendleft((second, first))
+        parts = [_Batch(batch.channel, content) for content in batch.content.split()]
+        self._queued_bytes += sum(part.content.size for part in parts)
+        # Callers are waiting on the future `batch.stored`, which must complete only when all events
+        # are stored. The last part therefore takes over that future.
+        parts[-1].stored = batch.stored
+        self._queue.extendleft(reversed(parts))
 
     def _stop(self) -> None:
         self._stopped = True
@@ -269,13 +261,11 @@ class ObservationPublisher:
 class _Batch:
     """The events for one frame. The future `stored` resolves to the frame's sequence."""
 
-    __slots__ = ("channel", "events", "schema", "size", "stored")
+    __slots__ = ("channel", "content", "stored")
 
-    def __init__(self, channel: str, schema: int) -> None:
+    def __init__(self, channel: str, content: FrameContent) -> None:
         self.channel = channel
-        self.schema = schema
-        self.events: list[msgspec.Raw] = []
-        self.size = 0
+        self.content = content
         self.stored: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self.stored.add_done_callback(_mark_retrieved)
 

@@ -60,7 +60,9 @@ def resolve_runtime_class(state: State, proxy: Proxy, cluster: str) -> Proxy:
     requests, constraints = _apply_class(
         proxy.requests, proxy.constraints, parse_runtime_class(value)
     )
-    return msgspec.structs.replace(proxy, requests=requests, constraints=constraints)
+    return msgspec.structs.replace(
+        proxy, requests=requests, constraints=constraints, constraints_digest=""
+    )
 
 
 def _find_class(state: State, needs: Iterable[Dependency], cluster: str) -> str | None:

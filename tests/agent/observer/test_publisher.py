@@ -9,6 +9,7 @@ import pytest
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.errors import TooLarge, Unavailable
 from mcs.events import codec, downgrades
+from mcs.events.constraints import Constraints
 from mcs.events.frames import FRAME_BYTES, digest
 from mcs.events.groups import Group
 from mcs.events.observations import (
@@ -280,3 +281,15 @@ async def test_the_publisher_converts_events_to_the_older_schema_version_that_th
         (2, (ResyncStarted(), grouped)),
         (1, (proxy(),)),
     ]
+
+
+@pytest.mark.parametrize("max_payload", [FRAME_BYTES, 5000])
+async def test_each_frame_holds_repeated_large_constraints_once_even_after_a_split(max_payload):
+    bench, value = Bench(max_payload), "x" * 3000
+    reports = [proxy(f"u{n}", constraints=Constraints(selector={"a": value})) for n in range(40)]
+    async with bench.running():
+        await bench.publisher.publish("proxy", ResyncStarted(), *reports)
+
+    assert [event for _, event in bench.events[1:]] == reports
+    assert {message.data.count(value.encode()) for message in bench.stored} == {1}
+    assert (len(bench.stored) == 1) == (max_payload == FRAME_BYTES)
