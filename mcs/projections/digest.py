@@ -58,16 +58,16 @@ class TableDigest(Generic[K]):
             return self._text
         total, hashes, encoded = self._total, self._hashes, bytearray()
         # The entries of a table have the same type, so the omitter is looked up only once.
-        entry_type: type | None = None
+        omitter_type: type | None = None
         omit = None
         for key in self._marked:
             if key in hashes:
                 total -= hashes.pop(key)
             entry = get_entry(key)
             if entry is not None:
-                if type(entry) is not entry_type:
-                    entry_type = type(entry)
-                    omit = build_field_omitter(entry_type)
+                if type(entry) is not omitter_type:
+                    entry_type: type = type(entry)
+                    omitter_type, omit = entry_type, build_field_omitter(entry_type)
                 _encoder.encode_into((key, entry if omit is None else omit(entry)), encoded)
                 # Copying an empty hash object is faster than creating one.
                 hashed = _empty_hash.copy()
