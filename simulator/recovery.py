@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import Any, Final
 
+from mcs.agent.feedback.wait_messages import RESTART_S
 from mcs.agent.observer.new_nodes import MAX_HOLD_S
 from mcs.errors import LogLost, McsError
 from mcs.kubernetes.kinds import PODS
@@ -74,6 +75,10 @@ async def check_recovery(
         await asyncio.sleep(POLL_INTERVAL_S)
     await users.stop_streams()
     await _wait_until_settled(world, users)
+    if world.checkers.list_clusters_with_forged_resync():
+        # A pod shows that a cluster's capacity is unknown only if that outlasts a normal restart.
+        await asyncio.sleep(world.plan.fault_phase_s + RESTART_S - world.clock.monotonic())
+        await _wait_until_settled(world, users)
     if any(cluster.machines for cluster in world.plan.clusters):
         # A booting node causes no visible activity, so the federation may only appear settled.
         await asyncio.sleep(MAX_HOLD_S)

@@ -31,7 +31,7 @@ NO_FORECAST: Final = "starts at an unknown time: too few earlier runs of the cur
 NO_CLUSTER: Final = "no cluster has joined the federation"
 # The owner of a pod reads this text in the pod's condition. The text does not name the pod that
 # holds the reservation, because that pod may belong to another tenant.
-_RESERVED: Final = " (nodes are reserved for a pod that is ahead in the queue)"
+RESERVED_NOTE: Final = " (nodes are reserved for a pod that is ahead in the queue)"
 
 _FEATURE_DETAIL: Final = re.compile(rf"{SOURCE_FEATURE} [^/]*/(\S+)")
 
@@ -103,7 +103,7 @@ def format_verdict(verdict: Verdict) -> str:
         case Insufficient(resource=resource, exceeds_nodes=True):
             return f"not enough {resource} on any one node, even if the node were empty"
         case Insufficient(resource=resource, reserved=reserved):
-            return f"not enough {resource} on any one node{_RESERVED if reserved else ''}"
+            return f"not enough {resource} on any one node{RESERVED_NOTE if reserved else ''}"
         case Excluded(reason=Exclusion.OBJECT_ELSEWHERE, detail=detail) if (
             feature := _FEATURE_DETAIL.match(detail)
         ):
@@ -112,7 +112,7 @@ def format_verdict(verdict: Verdict) -> str:
             words = f"{format_reason(reason)} ({detail})" if detail else format_reason(reason)
             return f"{words}: {_REMEDIES[reason].format(detail)}" if reason in _REMEDIES else words
         case GroupTooLarge(reserved=reserved):
-            return f"not enough capacity for the whole group{_RESERVED if reserved else ''}"
+            return f"not enough capacity for the whole group{RESERVED_NOTE if reserved else ''}"
         case _:
             assert_never(verdict)
 

@@ -2,10 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+import asyncio
+from collections import OrderedDict
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
+from typing import Final
 
 from mcs.events.decisions import PodDeferred
+from mcs.ports import Clock
+
+# The number of pods that are reconciled for a deferral before the agent can do other work.
+BATCH_SIZE: Final = 100
+BATCH_INTERVAL_S: Final = 0.001
 
 
 @dataclass(slots=True)
@@ -57,3 +65,38 @@ class DeferralIndex:
             del shared.uids[uid]
             if not shared.uids:
                 self._by_class.pop(shared.event.equivalence_class, None)
+
+
+class DeferralNotifier:
+    """A notifier that passes the pods of a large class to the controllers in batches.
+
+    A pod that is placed in the meantime therefore does not wait for the whole class.
+
+    Attributes:
+        listeners: The callbacks that get the uid of each pod that a deferral affects.
+    """
+
+    def __init__(self, clock: Clock) -> None:
+        self.listeners: list[Callable[[str], None]] = []
+        self._clock = clock
+        self._pending = OrderedDict[str, None]()
+        self._has_pending = asyncio.Event()
+
+    def notify(self, uids: Collection[str]) -> None:
+        """Call the listeners for these pods, immediately if the pods fit into one batch."""
+        if len(uids) > BATCH_SIZE:
+            self._pending.update(dict.fromkeys(uids))
+            self._has_pending.set()
+            return
+        for uid in uids:
+            for listener in self.listeners:
+                listener(uid)
+
+    async def run(self) -> None:
+        """Call the listeners for the pods of large classes until cancelled."""
+        while True:
+            await self._has_pending.wait()
+            while count := min(BATCH_SIZE, len(self._pending)):
+                self.notify([self._pending.popitem(last=False)[0] for _ in range(count)])
+                await self._clock.sleep(BATCH_INTERVAL_S)
+            self._has_pending.clear()

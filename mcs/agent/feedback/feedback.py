@@ -19,11 +19,13 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.agent.feedback.blockers import ProxyBlockerWriter
+from mcs.agent.feedback.deferrals import DeferralNotifier
 from mcs.agent.feedback.feature_events import record_feature_events
 from mcs.agent.feedback.pod_access import RemotePodAccess
 from mcs.agent.feedback.proxy_views import ProxyStateTracker
 from mcs.agent.feedback.proxy_writer import ProxyWriter
 from mcs.agent.feedback.unelected import UnelectedPodReporter
+from mcs.agent.feedback.wait_messages import WaitMessageLimiter
 from mcs.agent.peers.probe_outputs import ProbeOutputFetcher
 from mcs.agent.peers.results import TaskResultCollector
 from mcs.errors import ClusterError, Conflict, NotFound
@@ -146,7 +148,9 @@ class ProxyFeedbackController:
         self._undecided_since_s: dict[str, float] = {}
         # The monotonic time since which each proxy's status update has been delayed.
         self._delayed_since_s: dict[str, float] = {}
-        self._deferral_listeners: list[Callable[[str], None]] = []
+        self._messages = WaitMessageLimiter(context, self._queue)
+        self._deferrals = DeferralNotifier(clock)
+        self.subscribe_to_deferrals(self._queue.add)
         self._placements.subscribe(self._on_event)
         pods.add_event_handler(self._on_pod)
         cluster_status.subscribe(self._on_cluster)
@@ -162,7 +166,7 @@ class ProxyFeedbackController:
 
     def subscribe_to_deferrals(self, listener: Callable[[str], None]) -> None:
         """Register a listener for the uid of each proxy that a deferral affects after `ready`."""
-        self._deferral_listeners.append(listener)
+        self._deferrals.listeners.append(listener)
 
     def build_view(self, proxy: Pod) -> ProxyView:
         """Return a proxy together with its latest placement and the decisions about it."""
@@ -183,13 +187,16 @@ class ProxyFeedbackController:
             tasks.create_task(self.services.run())
             tasks.create_task(self._access.run())
             tasks.create_task(self._unelected.run())
+            tasks.create_task(self._messages.run())
+            tasks.create_task(self._deferrals.run())
             tasks.create_task(receive_forecasts(self._requests, self._name, self._on_forecasts))
             await self._placements.wait_until_caught_up()
             await self._cluster_status.caught_up.wait()
             await self._pods.synced.wait()
             await self.services.synced.wait()
             await self._access.synced.wait()
-            for uid in self._pods.proxies:
+            for uid, proxy in self._pods.proxies.items():
+                self._views.restore_forecast(proxy)
                 self._queue.add(uid)
             self.ready.set()
             await self._queue.run()
@@ -203,11 +210,10 @@ class ProxyFeedbackController:
         uids = self._views.apply(event, placement)
         if isinstance(event, PodDeferred):
             # All proxies are reconciled after the replay of the log anyway.
-            for uid in uids if self.ready.is_set() else ():
-                self._queue.add(uid)
-                for listener in self._deferral_listeners:
-                    listener(uid)
-            uids = (event.uid,)
+            if self.ready.is_set():
+                self._deferrals.notify(uids)
+            self._undecided_since_s.pop(event.uid, None)
+            return
         for uid in uids:
             self._undecided_since_s.pop(uid, None)
             if uid in self._pods.proxies or not self.ready.is_set():
@@ -227,7 +233,7 @@ class ProxyFeedbackController:
                 # The pod was placed in its own cluster, where it runs as an ordinary pod.
                 # Kubernetes records the usual Events for such a pod, so mcs records none.
                 return
-            case PodPlaced() | PodDeferred() | PlacementWithdrawn() | ProxyEvicted():
+            case PodPlaced() | PlacementWithdrawn() | ProxyEvicted():
                 pod = PodKey(event.namespace, event.name)
             case DelegateDelayed() | DelegateRejected() if placement and placement.name:
                 pod = PodKey(placement.namespace, placement.name)
@@ -280,6 +286,7 @@ class ProxyFeedbackController:
             # The pod now runs in its source cluster and is no longer a proxy. Passing None makes
             # the proxy writer forget the pod.
             self._writer.on_pod(uid, None)
+            self._messages.forget(uid)
 
     def _on_cluster(self, cluster: str) -> None:
         """Requeue the proxies placed in a cluster that was lost, has recovered or was removed."""
@@ -317,6 +324,7 @@ class ProxyFeedbackController:
         if proxy is None:
             self._delayed_since_s.pop(uid, None)
             self._blockers.forget(uid)
+            self._messages.forget(uid)
             self._writer.refused.forget(uid)
             return None
         try:
@@ -360,6 +368,11 @@ class ProxyFeedbackController:
             patch = self._writer.build_patch(step, proxy, reachable=reachable, unready=unready)
             patch = self._access.add_addresses(patch, step, proxy, target)
             patch = self._writer.refused.omit_refused_keys(proxy, patch)
+            if isinstance(step, ShowWaitReason):
+                if patch and not self._messages.admit_write(view, step, self._views.waiting_count):
+                    # This step is always the last one.
+                    return None
+                self._messages.record_event(view, is_shown=patch is None)
             if isinstance(step, ShowDelegateStatus | ShowWaitReason):
                 can_delay = (
                     isinstance(step, ShowDelegateStatus) and not step.urgent and patch is not None
@@ -381,6 +394,7 @@ class ProxyFeedbackController:
                 self._recorder.warn(proxy, unready.reason or "", unready.message or "")
             if isinstance(step, FinishProxy) and step.reason:
                 self._recorder.warn(proxy, step.reason, step.message)
+        self._messages.cancel_write(uid)
         return None
 
     def _is_obsolete(self, event: QueuedKubernetesEvent) -> bool:

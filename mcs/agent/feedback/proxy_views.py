@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
+import re
 from collections.abc import Collection
-from typing import NamedTuple
+from datetime import datetime
+from typing import Final, NamedTuple
 
 from mcs.agent.feedback.deferrals import DeferralIndex
 from mcs.agent.peers.results import TaskResultCollector
@@ -25,11 +28,14 @@ from mcs.events.observations import (
     DelegateRejected,
 )
 from mcs.kubernetes.kinds import Pod
+from mcs.kubernetes.status.scheduled_condition import build_waiting_condition
 from mcs.lifecycle.proxy_reconciler import ProxyView
 from mcs.log.cluster_status import ClusterStatus
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Placement, PlacementDesiredState
 from mcs.runtime.timestamps import format_metav1_time
+
+_FORECAST_TEXT: Final = re.compile(r"expected to start about ([-:T\d]{16}Z)[^;]*")
 
 
 class ExpectedStartTime(NamedTuple):
@@ -58,6 +64,23 @@ class ProxyStateTracker:
         self._evicted: set[str] = set()
         self.ignored: set[str] = set()
         self._expected: dict[str, ExpectedStartTime] = {}
+
+    @property
+    def waiting_count(self) -> int:
+        """The number of deferred proxies."""
+        return len(self._deferred.uids)
+
+    def restore_forecast(self, proxy: Pod) -> None:
+        """Read a waiting proxy's forecast from its condition, because the log has no forecasts."""
+        uid, type = proxy.metadata.uid, build_waiting_condition(proxy, "", "").type
+        if uid not in self._deferred.uids:
+            return
+        for each in proxy.status.conditions or ():
+            if each.type == type and (found := _FORECAST_TEXT.search(each.message or "")):
+                with contextlib.suppress(ValueError):
+                    # The text omits the seconds, so assume the middle of the minute.
+                    likely_s = datetime.fromisoformat(found[1]).timestamp() + 30
+                    self._expected[uid] = ExpectedStartTime(likely_s, found[0])
 
     def update_forecast(self, uid: str, forecast: Forecast, now_s: float) -> bool:
         """Store a proxy's forecast start time, and return whether it changed significantly."""
