@@ -21,6 +21,7 @@ from mcs.runtime.informers.namespaces import NamespaceInformer
 from mcs.runtime.informers.nodes import NodeInformer
 from mcs.runtime.informers.objects import ReferencedObjectInformer
 from mcs.runtime.informers.pods import PodInformer
+from mcs.runtime.informers.shared_watches import WatchSharingClient
 from mcs.settings import SOURCE, TARGET, AgentSettings
 
 
@@ -35,7 +36,7 @@ class AgentContext:
     Attributes:
         name: The name of this cluster.
         cluster: The API server. Once this process has lost the Lease, a write is not sent and
-            raises `LeadershipLost`, which ends the epoch.
+            raises `LeadershipLost`, which ends the epoch. Its informers share their watches.
         sealed: Encrypted requests to and from other agents.
         streams: Encrypted HTTP exchanges with other agents, such as `kubectl logs`.
         servers: Opens ports for virtual nodes and the gateway. None if API servers cannot reach
@@ -60,7 +61,7 @@ class AgentContext:
         self.name = settings.cluster
         self.keys = Keys(settings.domain)
         self.settings = settings
-        self.cluster = LeaderOnlyWriteClient(cluster, lease.is_leader)
+        self.cluster = WatchSharingClient(LeaderOnlyWriteClient(cluster, lease.is_leader))
         self.log = log
         self.requests = requests
         self.sealed = sealed

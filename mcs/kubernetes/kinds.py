@@ -347,6 +347,7 @@ class ServiceSpec(CamelCaseStruct, frozen=True, kw_only=True):
     external_traffic_policy: str | None = None
     ip_families: tuple[str, ...] | None = None
     external_name: str | None = None
+    session_affinity: str | None = None
 
 
 class Service(Object, frozen=True, kw_only=True):

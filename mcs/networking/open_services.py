@@ -82,18 +82,6 @@ class OpenService(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
         return self.cluster_ip == HEADLESS
 
 
-class RoutingServiceSpec(ServiceSpec, frozen=True, kw_only=True):
-    """A Service's `spec`, including the fields that affect the choice of a backend."""
-
-    session_affinity: str | None = None
-
-
-class RoutingService(Object, frozen=True, kw_only=True):
-    """A Service with the fields that are needed to route connections to its backends."""
-
-    spec: RoutingServiceSpec = RoutingServiceSpec()
-
-
 class BackendConditions(CamelCaseStruct, frozen=True, kw_only=True):
     """The conditions of an endpoint. Kubernetes treats a missing `ready` or `serving` as true."""
 
@@ -134,7 +122,6 @@ class BackendSlice(Object, frozen=True, kw_only=True):
     ports: tuple[ServicePort, ...] | None = None
 
 
-ROUTING_SERVICES: Final = Kind(RoutingService, "Service", "services")
 BACKEND_SLICES: Final = Kind(
     BackendSlice, "EndpointSlice", "endpointslices", api="discovery.k8s.io/v1"
 )
@@ -167,7 +154,7 @@ def list_client_ports(spec: ServiceSpec, slices: Iterable[BackendSlice]) -> tupl
 
 
 def list_backends(
-    spec: RoutingServiceSpec, slices: Iterable[BackendSlice], host: str, port: int
+    spec: ServiceSpec, slices: Iterable[BackendSlice], host: str, port: int
 ) -> list[tuple[BackendEndpoint, int]]:
     """Return the endpoints that may receive a new TCP connection, each with its port.
 

@@ -10,6 +10,7 @@ from mcs.names import Keys
 from mcs.ports import Clock, Cluster, EventLog, TcpNetwork
 from mcs.relay.pods import PodDirectory
 from mcs.runtime.informers.namespaces import NamespaceInformer
+from mcs.runtime.informers.shared_watches import WatchSharingClient
 from mcs.settings import RelaySettings
 from mcs.tunnel.tunnels import Tunnels
 
@@ -22,7 +23,7 @@ class RelayContext:
 
     Attributes:
         name: The name of this cluster.
-        cluster: The API server, which the relay only reads.
+        cluster: The API server, which the relay only reads. Its informers share their watches.
         tunnels: The connections to and from the relays of other clusters.
         network: The TCP connections to and from the pods of this cluster.
         pods: All pods in this cluster that have not ended.
@@ -42,13 +43,13 @@ class RelayContext:
         self.name = settings.cluster
         self.keys = Keys(settings.domain)
         self.settings = settings
-        self.cluster = cluster
+        self.cluster = WatchSharingClient(cluster)
         self.log = log
         self.tunnels = tunnels
         self.network = network
         self.clock = clock
-        self.namespaces = NamespaceInformer(cluster, clock)
-        self.pods = PodDirectory(cluster, self.keys, clock)
+        self.namespaces = NamespaceInformer(self.cluster, clock)
+        self.pods = PodDirectory(self.cluster, self.keys, clock)
         self.prerequisites: list[asyncio.Event] = [
             self.namespaces.synced,
             self.pods.synced,

@@ -6,12 +6,12 @@ import hashlib
 import itertools
 from typing import NamedTuple
 
+from mcs.kubernetes.kinds import Service
 from mcs.networking.network_policies import (
     IngressClient,
 )
 from mcs.networking.open_services import (
     BackendEndpoint,
-    RoutingService,
     ServiceName,
     list_backends,
 )
@@ -33,7 +33,7 @@ class ServiceRoute(NamedTuple):
 
     client: PodIdentity
     key: ServiceName
-    service: RoutingService
+    service: Service
     allows_any_address: bool
 
 

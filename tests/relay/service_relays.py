@@ -53,8 +53,9 @@ class Relays:
 
     def __init__(self):
         self.log = Log()
-        self.contexts = {name: self._build_context(name) for name in ("c1", "c2", "c3")}
-        self.source, self.target = self.contexts["c1"].cluster, self.contexts["c2"].cluster
+        self.clusters = {name: MemoryCluster(name, self.log.clock) for name in ("c1", "c2", "c3")}
+        self.contexts = {name: self._build_context(name) for name in self.clusters}
+        self.source, self.target = self.clusters["c1"], self.clusters["c2"]
         self.stack = contextlib.AsyncExitStack()
         self.controllers = {}
 
@@ -65,7 +66,7 @@ class Relays:
         )
         return RelayContext(
             RelaySettings(cluster=name),
-            cluster=MemoryCluster(name, clock),
+            cluster=self.clusters[name],
             log=bus,
             tunnels=tunnels,
             network=MemoryTcpNetwork("relay"),

@@ -15,14 +15,13 @@ from typing import Final
 import msgspec
 
 from mcs.agent.context import AgentContext
-from mcs.kubernetes.kinds import Object, Pod
+from mcs.kubernetes.kinds import Object, Pod, Service
 from mcs.kubernetes.objects.shared_services import HEADLESS
 from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
 from mcs.networking.open_services import (
     API_SERVER,
     EXTERNAL_NAME,
     OpenService,
-    RoutingService,
     ServiceName,
     list_client_ports,
 )
@@ -73,7 +72,7 @@ class _LabelIndex:
         for item in labels.items():
             self._pods[item].append(labels)
 
-    def is_selected_by(self, service: RoutingService) -> bool:
+    def is_selected_by(self, service: Service) -> bool:
         selector = (service.spec.selector or {}).items()
         candidates = min((self._pods.get(item, ()) for item in selector), key=len, default=())
         return any(selector <= labels.items() for labels in candidates)
@@ -196,7 +195,7 @@ class CatalogResponder:
                 group_of[uid] = groups[proxy.metadata.namespace, group.name]
                 group_of[uid].add(proxy)
 
-        def is_for_peers(service: RoutingService, pod: Pod) -> bool:
+        def is_for_peers(service: Service, pod: Pod) -> bool:
             group = group_of.get(pod.metadata.uid)
             if group is not None and group.is_selected_by(service):
                 return True
@@ -216,7 +215,7 @@ class CatalogResponder:
         }
 
 
-def _get_name(service: RoutingService) -> ServiceName:
+def _get_name(service: Service) -> ServiceName:
     return ServiceName(service.metadata.namespace, service.metadata.name)
 
 

@@ -12,13 +12,12 @@ from typing import Final
 import msgspec
 
 from mcs.kubernetes.consent import includes_target, list_targets_of_object, list_targets_of_services
+from mcs.kubernetes.kinds import SERVICES, Service
 from mcs.networking.gateway_slices import SERVICE_NAME_LABEL
 from mcs.networking.open_services import (
     BACKEND_SLICES,
     EXTERNAL_NAME,
-    ROUTING_SERVICES,
     BackendSlice,
-    RoutingService,
     ServiceName,
     is_covered_by_namespace_label,
     parse_cluster_dns_name,
@@ -41,7 +40,7 @@ class OpenServiceInformer:
 
     def __init__(self, cluster: Cluster, clock: Clock, namespaces: NamespaceInformer) -> None:
         self._namespaces = namespaces
-        self._services = Informer(cluster, ROUTING_SERVICES, clock, keep=_drop_annotations)
+        self._services = Informer(cluster, SERVICES, clock, keep=_trim_metadata)
         self._slices = Informer(
             cluster, BACKEND_SLICES, clock, keep=lambda item: item, on_change=self._on_slice
         )
@@ -54,11 +53,11 @@ class OpenServiceInformer:
             tasks.create_task(self._services.run())
             tasks.create_task(self._slices.run())
 
-    def get(self, key: ServiceName) -> RoutingService | None:
+    def get(self, key: ServiceName) -> Service | None:
         """Return the Service that a name belongs to, whether or not the Service is open."""
         return self._services.objects.get(key.namespace, {}).get(key.name)
 
-    def list_services(self, namespace: str) -> Collection[RoutingService]:
+    def list_services(self, namespace: str) -> Collection[Service]:
         """Return all Services of a namespace."""
         return self._services.objects.get(namespace, {}).values()
 
@@ -66,12 +65,12 @@ class OpenServiceInformer:
         """Return the EndpointSlices of the Service that a name belongs to."""
         return self._slices_by_service.get((key.namespace, key.name), {}).values()
 
-    def list_open(self, target: str) -> Iterator[RoutingService]:
+    def list_open(self, target: str) -> Iterator[Service]:
         """Yield the Services that are open to a target."""
         for services in self._services.objects.values():
             yield from (service for service in services.values() if self.is_open(service, target))
 
-    def is_open(self, service: RoutingService, target: str) -> bool:
+    def is_open(self, service: Service, target: str) -> bool:
         """Return whether a Service is open to a target."""
         if has_own_consent(service, target):
             return True
@@ -82,7 +81,7 @@ class OpenServiceInformer:
             and includes_target(list_targets_of_services(namespace.metadata.labels), target)
         )
 
-    def resolve(self, key: ServiceName, target: str) -> tuple[ServiceName, RoutingService] | None:
+    def resolve(self, key: ServiceName, target: str) -> tuple[ServiceName, Service] | None:
         """Follow ExternalName Services within the cluster, and return the name that they lead to.
 
         Returns:
@@ -112,7 +111,7 @@ class OpenServiceInformer:
             slices[after.metadata.name] = after
 
 
-def has_own_consent(service: RoutingService, target: str) -> bool:
+def has_own_consent(service: Service, target: str) -> bool:
     """Return whether a label on the Service itself opens it to a target."""
     return includes_target(list_targets_of_object(service.metadata.labels), target)
 
@@ -121,6 +120,6 @@ def _get_service_key(item: BackendSlice) -> tuple[str, str]:
     return item.metadata.namespace, (item.metadata.labels or {}).get(SERVICE_NAME_LABEL, "")
 
 
-def _drop_annotations(service: RoutingService) -> RoutingService:
-    metadata = msgspec.structs.replace(service.metadata, annotations=None)
+def _trim_metadata(service: Service) -> Service:
+    metadata = msgspec.structs.replace(service.metadata, annotations=None, managed_fields=None)
     return msgspec.structs.replace(service, metadata=metadata)

@@ -18,8 +18,9 @@ from typing import Final, Generic, Protocol, TypeVar
 
 from mcs.errors import Busy, ClusterError, Expired
 from mcs.kubernetes.kinds import Kind, Object
-from mcs.ports import Clock, Cluster, WatchEventType
+from mcs.ports import Clock, Cluster, WatchEvent, WatchEventType
 from mcs.runtime.informers.isolation import skip_object_on_error
+from mcs.runtime.informers.shared_watches import deliver_watch_events
 
 T = TypeVar("T", bound=Object)
 T_contra = TypeVar("T_contra", bound=Object, contravariant=True)
@@ -80,12 +81,8 @@ class Reflector(Generic[T]):
         self._kind = kind
         self._clock = clock
         self._store = store
-        self._namespace = namespace
-        self._labels = labels
-        self._fields = fields
-        self._list_options = {"namespace": namespace, "labels": labels, "fields": fields}
-        if only_new:
-            self._list_options = _MATCH_NOTHING
+        self._selectors = {"namespace": namespace, "labels": labels, "fields": fields}
+        self._list_options = _MATCH_NOTHING if only_new else self._selectors
         self._random = Random(kind.name)  # noqa: S311 - jitter, not security
         self._backoff_s = BACKOFF_S
         # The resourceVersion of the most recent list response or watch event.
@@ -137,20 +134,17 @@ class Reflector(Generic[T]):
                 await self._back_off(error)
 
     async def _watch_once(self) -> None:
-        async with self._cluster.watch(
-            self._kind,
-            since=self._resource_version,
-            namespace=self._namespace,
-            labels=self._labels,
-            fields=self._fields,
-        ) as events:
-            async for event in events:
-                with skip_object_on_error(self._kind, event.object.metadata):
-                    if event.change is WatchEventType.DELETED:
-                        self._store.delete(event.object)
-                    elif event.change is not WatchEventType.BOOKMARK:
-                        self._store.update(event.object)
-                self._resource_version = event.object.metadata.resource_version
+        await deliver_watch_events(
+            self._cluster, self._kind, self._apply, self._resource_version, **self._selectors
+        )
+
+    def _apply(self, event: WatchEvent[T]) -> None:
+        with skip_object_on_error(self._kind, event.object.metadata):
+            if event.change is WatchEventType.DELETED:
+                self._store.delete(event.object)
+            elif event.change is not WatchEventType.BOOKMARK:
+                self._store.update(event.object)
+        self._resource_version = event.object.metadata.resource_version
 
     async def _back_off(self, error: ClusterError | None) -> None:
         """Sleep with exponential back-off and jitter before the next request."""
