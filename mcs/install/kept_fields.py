@@ -14,12 +14,12 @@ from collections.abc import Sequence
 from typing import Final, cast
 
 from mcs.deployment.kinds import get_kind_of_manifest
-from mcs.deployment.workloads import build_app_labels
 from mcs.install.sites import InstallationSite
 from mcs.kubernetes.drift import contains
 from mcs.kubernetes.json_data import Json, get_dict, get_list
-from mcs.kubernetes.kinds import NETWORK_POLICIES
-from mcs.kubernetes.status.rollout import DEPLOYMENTS
+from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS
+from mcs.kubernetes.label_selectors import matches_selector
+from mcs.kubernetes.status.reachability import is_ready
 from mcs.networking.network_policies import select_isolating_policies
 
 DEFAULTS_ANNOTATION: Final = "multicluster-scheduler/default-fields"
@@ -140,24 +140,28 @@ async def _keep_egress_limits(site: InstallationSite, spec: Json, stored: Json) 
     """
     if "egress" in spec and _look_up(stored, ("spec", "egress")) is None:
         metadata = cast(dict[str, str], stored["metadata"])
-        if await _has_chosen_egress_rules(site, metadata["name"], metadata["namespace"]):
+        if await _has_chosen_egress_rules(
+            site, get_dict(spec, "podSelector"), metadata["namespace"]
+        ):
             del spec["egress"]
     # Adding the type `Egress` without a rule would block all outgoing connections.
     if "egress" not in spec:
         spec["policyTypes"] = get_dict(stored, "spec")["policyTypes"]
 
 
-async def _has_chosen_egress_rules(site: InstallationSite, name: str, namespace: str) -> bool:
-    """Return whether an administrator has chosen where the Deployment `name` may connect."""
+async def _has_chosen_egress_rules(site: InstallationSite, selector: Json, namespace: str) -> bool:
+    """Return whether an administrator has chosen where the selected pods may connect."""
     listed = await site.api.list(NETWORK_POLICIES, namespace=namespace)
     specs = [each.spec for each in listed.items]
     if any(rule for spec in specs for rule in get_list(spec, "egress")):
         return True
     # If the pods are ready although NetworkPolicies deny all egress, a policy of another kind, such
     # as Cilium's or Calico's, allows their connections.
-    deployment = await site.read_if_exists(DEPLOYMENTS, name, namespace)
-    is_ready = _look_up(deployment, ("status", "readyReplicas"))
-    return bool(is_ready and select_isolating_policies(specs, build_app_labels(name), "Egress"))
+    pods = (await site.api.list(PODS, namespace=namespace)).items
+    return any(
+        matches_selector(selector, labels) and select_isolating_policies(specs, labels, "Egress")
+        for labels in (pod.metadata.labels or {} for pod in pods if is_ready(pod))
+    )
 
 
 def _keep_platform_exclusions(manifest: Json, stored: Json) -> None:
