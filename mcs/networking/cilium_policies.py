@@ -11,7 +11,8 @@ from collections.abc import Collection, Iterable
 from typing import Any, Final
 
 from mcs.kubernetes.kinds import Kind, MetadataOnlyObject, Object
-from mcs.networking.network_policies import IngressClient, Spec, matches_selector
+from mcs.kubernetes.label_selectors import matches_selector
+from mcs.networking.network_policies import IngressClient, Spec
 
 NETWORK_PLUGIN_ANNOTATION: Final = "multicluster-scheduler/network-plugin"
 """The annotation on the namespace of mcs that overrides the detection: `cilium` or `other`."""

@@ -11,9 +11,7 @@ import ipaddress
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-import msgspec
-
-from mcs.events.constraints import Requirement
+from mcs.kubernetes.label_selectors import matches_selector
 
 Labels = Mapping[str, str]
 Spec = Mapping[str, Any]
@@ -98,14 +96,6 @@ def is_egress_allowed(
         and _covers_client(rule.get("to"), namespace, server)
         for policy in policies
         for rule in policy.get("egress") or ()
-    )
-
-
-def matches_selector(selector: Spec, labels: Labels) -> bool:
-    """Return whether labels match a label selector. An empty selector matches everything."""
-    return (selector.get("matchLabels") or {}).items() <= labels.items() and all(
-        msgspec.convert(expression, Requirement).holds(labels)
-        for expression in selector.get("matchExpressions") or ()
     )
 
 

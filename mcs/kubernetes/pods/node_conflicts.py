@@ -12,8 +12,9 @@ from typing import Final, NamedTuple, cast
 
 import msgspec
 
-from mcs.events.constraints import HOSTNAME_LABEL, Requirement
+from mcs.events.constraints import HOSTNAME_LABEL
 from mcs.kubernetes.json_data import Json, get_dict, get_list
+from mcs.kubernetes.pods.topology_rules import DeclaredTerm, TopologyTermSpec
 
 _encoder: Final = msgspec.json.Encoder(order="sorted")
 
@@ -70,18 +71,5 @@ def _find_conflict(spec: Json, namespace: str, labels: Mapping[str, str]) -> str
 
 def _selects(term: Json, namespace: str, labels: Mapping[str, str]) -> bool:
     """Return whether a pod affinity term certainly selects pods with these labels."""
-    if term.get("labelSelector") is None or term.get("mismatchLabelKeys"):
-        return False
-    namespaces = cast(list[str], term.get("namespaces") or [])
-    # An empty `namespaceSelector` selects every namespace. Without one, an empty list of namespaces
-    # stands for the pod's own namespace.
-    by_selector = term.get("namespaceSelector")
-    if not (
-        namespace in namespaces or by_selector == {} or (by_selector is None and not namespaces)
-    ):
-        return False
-    selector = get_dict(term, "labelSelector")
-    return get_dict(selector, "matchLabels").items() <= labels.items() and all(
-        msgspec.convert(each, Requirement).holds(labels)
-        for each in get_list(selector, "matchExpressions")
-    )
+    declared = DeclaredTerm("anti-affinity", msgspec.convert(term, TopologyTermSpec))
+    return not declared.spec.mismatch_label_keys and declared.selects_own_pod(namespace, labels)

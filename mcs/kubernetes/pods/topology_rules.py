@@ -23,7 +23,8 @@ from mcs.events.constraints import (
     TopologyRule,
 )
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import CamelCaseStruct, RequirementSpec
+from mcs.kubernetes.kinds import CamelCaseStruct
+from mcs.kubernetes.label_selectors import LabelSelector
 
 SCHEDULE_ANYWAY_WEIGHT: Final = 100
 """The weight of a `ScheduleAnyway` constraint, which counts as much as the placement policy."""
@@ -31,20 +32,15 @@ SCHEDULE_ANYWAY_WEIGHT: Final = 100
 _DIGEST_BYTES: Final = 8
 
 
-class _LabelSelector(CamelCaseStruct, frozen=True, kw_only=True):
-    match_labels: dict[str, str] | None = None
-    match_expressions: tuple[RequirementSpec, ...] | None = None
-
-
 class TopologyTermSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """The fields of a topology spread constraint or of a pod affinity term."""
 
     topology_key: str = ""
-    label_selector: _LabelSelector | None = None
+    label_selector: LabelSelector | None = None
     match_label_keys: tuple[str, ...] | None = None
     mismatch_label_keys: tuple[str, ...] | None = None
     namespaces: tuple[str, ...] | None = None
-    namespace_selector: _LabelSelector | None = None
+    namespace_selector: LabelSelector | None = None
     when_unsatisfiable: str = ""
     max_skew: int = 1
     min_domains: int | None = None
@@ -94,16 +90,13 @@ class DeclaredTerm(NamedTuple):
         The result is the same whether or not the API server has merged `matchLabelKeys` into the
         selector.
         """
-        spec, selector = self.spec, self.spec.label_selector or _LabelSelector()
-        parts = [
-            *((key, "In", (value,)) for key, value in (selector.match_labels or {}).items()),
-            *((e.key, e.operator, e.values or ()) for e in selector.match_expressions or ()),
-            *((k, "In", (labels[k],)) for k in spec.match_label_keys or () if k in labels),
-            *((k, "NotIn", (labels[k],)) for k in spec.mismatch_label_keys or () if k in labels),
-        ]
-        return {
-            Requirement(key=key, operator=operator, values=tuple(sorted(values)))
-            for key, operator, values in parts
+        spec, selector = self.spec, self.spec.label_selector or LabelSelector()
+        keys_by_operator = {"In": spec.match_label_keys, "NotIn": spec.mismatch_label_keys}
+        return set(selector.iterate_requirements()) | {
+            Requirement(key=key, operator=operator, values=(labels[key],))
+            for operator, keys in keys_by_operator.items()
+            for key in keys or ()
+            if key in labels
         }
 
     def selects_own_pod(self, namespace: str, labels: Mapping[str, str]) -> bool:
