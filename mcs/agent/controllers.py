@@ -44,7 +44,10 @@ from mcs.settings import SOURCE, TARGET
 async def grant_namespace_access(context: AgentContext) -> None:
     """Grant this agent access to ConfigMaps and Secrets in the namespaces that opted in."""
     user = await fetch_own_username(context.cluster, context.clock)
-    await NamespaceAccessController(context.cluster, context.clock, user, context.keys).run()
+    is_source = SOURCE in context.settings.roles
+    await NamespaceAccessController(
+        context.cluster, context.clock, user, context.keys, is_source=is_source
+    ).run()
 
 
 async def run_proxy_controllers(context: AgentContext) -> None:

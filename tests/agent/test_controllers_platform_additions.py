@@ -33,7 +33,9 @@ class PlatformFederation(agent_federation.Federation):
             cluster.validators.append(self._admit)
 
     def agent(self, cluster, role):
-        access = NamespaceAccessController(cluster, self.clock, "agent", KEYS)
+        access = NamespaceAccessController(
+            cluster, self.clock, "agent", KEYS, is_source=cluster is self.source
+        )
         controllers = [(role, lambda _: access.run()), *CONTROLLERS]
         connection = self.broker.connect()
         options = {"relay": True, "stand_in_image": "mcs"}

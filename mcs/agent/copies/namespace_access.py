@@ -48,8 +48,10 @@ class NamespaceAccessController:
     It maintains one RoleBinding for `user` in each of those namespaces.
     """
 
-    def __init__(self, cluster: Cluster, clock: Clock, user: str, keys: Keys) -> None:
-        self._cleaner = NamespaceCleaner(cluster, keys)
+    def __init__(
+        self, cluster: Cluster, clock: Clock, user: str, keys: Keys, *, is_source: bool
+    ) -> None:
+        self._cleaner = NamespaceCleaner(cluster, keys, is_source=is_source)
         # When each namespace that still has a binding was first seen without its label.
         self._disabled_s: dict[str, float] = {}
         self._cluster = cluster

@@ -52,7 +52,8 @@ class NamespaceCleaner:
     Kubernetes deletes it after the last pod.
     """
 
-    def __init__(self, cluster: Cluster, keys: Keys) -> None:
+    def __init__(self, cluster: Cluster, keys: Keys, *, is_source: bool) -> None:
+        self._is_source = is_source
         self._cluster = cluster
         self._keys = keys
         self._copies = CopyWriter(cluster, keys)
@@ -103,7 +104,9 @@ class NamespaceCleaner:
         try:
             slices = await self._cluster.list(ENDPOINT_SLICES, namespace=namespace, labels=labels)
         except Forbidden:
-            # Only a source has a gateway, so other agents may not list EndpointSlices.
+            # Only a source has a gateway, so other agents do not need this permission.
+            if self._is_source:
+                raise
             return
         selectors = {item.metadata.name: item.spec.selector for item in services}
         for metadata in (each.metadata for each in slices.items):

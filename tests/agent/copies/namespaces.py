@@ -6,5 +6,7 @@ from tests.support.members import KEYS
 PLAIN = {"metadata": {"labels": {"multicluster-scheduler": None}}}
 
 
-def access(member):
-    return NamespaceAccessController(member.cluster, member.clock, "agent", KEYS)
+def access(member, *, is_source=False):
+    return NamespaceAccessController(
+        member.cluster, member.clock, "agent", KEYS, is_source=is_source
+    )

@@ -87,9 +87,9 @@ async def test_copies_go_with_their_pods_after_a_target_has_closed_the_namespace
         assert not list_owners(pair.cluster)
 
 
-async def disable(member, wait_s=5):
+async def disable(member, wait_s=5, **options):
     await member.opt_in()
-    async with running(access(member)):
+    async with running(access(member, **options)):
         await asyncio.sleep(1)
         await member.cluster.patch(NAMESPACES, "default", PLAIN)
         await asyncio.sleep(wait_s)
@@ -133,3 +133,21 @@ async def test_the_agent_gives_up_its_access_even_if_the_cleanup_keeps_failing(c
     await disable(member, CLEANUP_TIMEOUT_S + 5)
 
     assert "cannot clean up the disabled namespace default" in caplog.text
+
+
+@pytest.mark.parametrize("is_source", [False, True])
+async def test_only_a_source_retries_and_warns_if_it_may_not_list_slices(caplog, is_source):
+    refused = []
+
+    async def refuse(request):
+        if request.kind is ENDPOINT_SLICES:
+            refused.append(request)
+            raise Forbidden("no permission")
+
+    member = Member(Log(), "c1")
+    member.cluster.before = refuse
+
+    await disable(member, CLEANUP_TIMEOUT_S + 5, is_source=is_source)
+
+    assert (len(refused) > 1) == is_source
+    assert ("cannot clean up the disabled namespace default" in caplog.text) == is_source
