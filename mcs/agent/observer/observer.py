@@ -256,7 +256,7 @@ class ClusterObserver:
             if self._consent is not None:
                 self._consent.publish_all()
         elif channel == subjects.PROXY and self.proxies is not None:
-            for virtual in self._nodes.virtual.values():
+            for _, virtual in sorted(self._nodes.virtual.items()):
                 self.proxies.on_node(virtual, virtual)
             for event in self._pods.list_pods_as_events():
                 self.proxies.on_pod(event)
