@@ -14,7 +14,7 @@ modules are:
     adapter_log            a faulty connection through the real NATS adapter
     faulty_cluster         a faulty connection to an API server
     nats                   an in-memory NATS server for the real NATS adapter
-    checkers               independent checks of the invariants I1 to I11
+    checkers               independent checks of the invariants I1 to I11 and I13 to I15
     hidden_rules           a cluster with rules that mcs does not know
     guarantee              predicts the outcome of pods in such clusters, and checks I12
 

@@ -7,7 +7,7 @@ directly. Only the mcs processes have faulty connections.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from copy import copy
 from random import Random
 from typing import Final
@@ -16,9 +16,11 @@ from mcs.errors import ClusterError, NotFound
 from mcs.events.features import get_features
 from mcs.events.frames import SCHEMA
 from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, NODES, PODS, PRIORITY_CLASSES, SECRETS, Pod
+from mcs.kubernetes.objects.tenancy import POLICY_NAME, get_tenancy_policy_kind
 from mcs.kubernetes.pods.tolerations import NOT_READY_TAINT
-from mcs.names import OPEN_NAMESPACE, Keys
+from mcs.names import ALL_SOURCES, OPEN_NAMESPACE, Keys
 from mcs.ports import Clock, Cluster
+from mcs.quantities import render
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.autoscaler import Autoscaler, SimulatedNodePool
@@ -47,6 +49,8 @@ CLAIM_NAME: Final = "data"
 HIGH_PRIORITY_CLASS: Final = "urgent"
 """The name of the PriorityClass of high-priority pods."""
 HIGH_PRIORITY: Final = 1000
+REGION_LABEL: Final = "topology.kubernetes.io/region"
+ZONE_LABEL: Final = "topology.kubernetes.io/zone"
 NEW_NODE_MILLI: Final = 1000
 NEW_NODE_RESOURCES: Final = {"cpu": f"{NEW_NODE_MILLI}m", "memory": "4Gi", "pods": "20"}
 """The allocatable resources of a node that an autoscaler adds."""
@@ -105,14 +109,21 @@ class SimulatedCluster:
         )
         self.api.mutators[:] = [_prioritize, build_proxy_mutator(self._keys, home=local_cluster)]
 
-    async def set_up(self) -> None:
-        """Create the cluster's namespaces, Secret, volume claim, PriorityClass and nodes."""
+    async def set_up(self, extra_namespaces: Iterable[str] = ()) -> None:
+        """Create the namespaces, Secret, volume claim, PriorityClass, limits and nodes."""
         await self.api.create(NAMESPACES, {"metadata": {"name": SYSTEM_NAMESPACE}})
         metadata = {"name": NAMESPACE, "labels": OPEN_NAMESPACE}
         await self.api.create(NAMESPACES, {"metadata": metadata})
         secret = {"metadata": {"name": SECRET_NAME}, "data": {"password": SECRET}}
         await self.api.create(SECRETS, secret, namespace=NAMESPACE)
         await self.api.create(CLAIMS, {"metadata": {"name": CLAIM_NAME}}, namespace=NAMESPACE)
+        for name in extra_namespaces:
+            await self.api.create(NAMESPACES, {"metadata": {**metadata, "name": name}})
+        if self.plan.limits:
+            limits = {name: render(name, amount) for name, amount in self.plan.limits.items()}
+            spec = {"sources": {ALL_SOURCES: {"limits": limits}}}
+            policy = {"metadata": {"name": POLICY_NAME}, "spec": spec}
+            await self.api.create(get_tenancy_policy_kind(self._keys), policy)
         if self.plan.urgent:
             urgent = {"metadata": {"name": HIGH_PRIORITY_CLASS}, "value": HIGH_PRIORITY}
             await self.api.create(PRIORITY_CLASSES, urgent)
@@ -131,6 +142,9 @@ class SimulatedCluster:
         self.sizes[name] = milli
         self.nodes.add(name)
         await add_node(self.api, name, allocatable, clock=self._clock, pool=pool)
+        if self.plan.region:
+            labels = {REGION_LABEL: self.plan.region, ZONE_LABEL: f"zone-{name}"}
+            await self.api.patch(NODES, name, {"metadata": {"labels": labels}})
 
     async def remove_node(self, name: str) -> None:
         """Stop the kubelet of a node, and delete the node.

@@ -7,7 +7,7 @@ and its delegates by the label `app`, and mcs can learn of an obstacle only by t
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from random import Random
 from typing import Any, Final, cast
 
@@ -67,9 +67,9 @@ class ClusterWithHiddenRules(SimulatedCluster):
         """Install the webhook of mcs, followed by the cluster's own webhook."""
         self.api.mutators[:] = [self._call_mcs_webhook, self._add_queue_gate]
 
-    async def set_up(self) -> None:
+    async def set_up(self, extra_namespaces: Iterable[str] = ()) -> None:
         """Create the cluster's objects, and make its nodes refuse the pods that the plan names."""
-        await super().set_up()
+        await super().set_up(extra_namespaces)
         await self._update_nodes()
 
     async def run(self) -> None:

@@ -1,4 +1,4 @@
-"""Records which of the mechanisms that uphold the invariants I12 and I13 a run has reached.
+"""Records which of the mechanisms that uphold the invariants I12 to I15 a run has reached.
 
 A campaign without violations says little about a mechanism that none of its runs reached.
 """
@@ -7,7 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from mcs.events.decisions import NodesReleased, NodesReserved, PodPlaced
+from mcs.events.decisions import (
+    Excluded,
+    Exclusion,
+    Insufficient,
+    NodesReleased,
+    NodesReserved,
+    PodDeferred,
+    PodPlaced,
+)
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.names import GATE, Keys
 from mcs.ports import StoredMessage, WatchEventType
@@ -35,7 +43,7 @@ class MechanismRecorder:
                 self.reached.add("an agent restarted during a hold")
 
     def on_message(self, _: StoredMessage, frame: DecisionFrame | ObservationFrame | None) -> None:
-        """Record the mechanisms of node reservations that the decisions in a frame show."""
+        """Record the mechanisms that the decisions in a frame show."""
         for event in frame.events if isinstance(frame, DecisionFrame) else ():
             if isinstance(event, NodesReserved):
                 several = len(event.nodes) > 1
@@ -48,6 +56,8 @@ class MechanismRecorder:
                 self.reached.add(f"a reservation ended as {event.reason}")
             elif isinstance(event, PodPlaced) and event.avoids:
                 self.reached.add("a placement avoided reserved nodes")
+            elif isinstance(event, PodDeferred):
+                self.reached.update(_describe_deferral(event))
 
     def _on_pod_change(self, _: WatchEventType, pod: TrackedPod, before: Json | None) -> None:
         if pod.proxy_uid:
@@ -85,3 +95,17 @@ class MechanismRecorder:
                 yield "a waiting pod got a new node in its source"
             else:
                 yield "a waiting pod got an existing node in its source"
+
+
+def _describe_deferral(event: PodDeferred) -> Iterator[str]:
+    """Yield the placement rules that keep a pod out of a cluster."""
+    for verdict in event.reasons.values():
+        match verdict:
+            case Insufficient(source_limit=True):
+                yield "a pod waited for a source limit"
+            case Excluded(reason=Exclusion.POD_TOPOLOGY):
+                yield "a pod waited for a topology rule"
+            case Excluded(reason=Exclusion.GROUP_ELSEWHERE):
+                yield "a pod waited for the cluster of its group"
+            case _:
+                pass

@@ -15,6 +15,8 @@ from typing import Any, Final
 
 import msgspec
 
+from mcs.events.constraints import TopologyRule
+from mcs.events.frames import SCHEMA
 from simulator.timings import ORDINARY, SHORT, Timings
 
 BAD_FRAME_KINDS: Final = 9
@@ -56,6 +58,9 @@ class ClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
         declares_pool: Whether the agent's settings describe the node pool of the autoscaler.
         gpus: The number of GPUs on each node, except the nodes that the autoscaler adds.
         reservable_percent: The share of the nodes that waiting pods may reserve.
+        region: The region label of the nodes, or empty. Each node then also has its own zone.
+        limits: The millicores of `cpu` and the number of `pods` that each other source may use.
+        schema: The newest event schema that the cluster's agents use, even after an upgrade.
     """
 
     name: str
@@ -72,6 +77,9 @@ class ClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
     declares_pool: bool = True
     gpus: int = 0
     reservable_percent: int = 100
+    region: str = ""
+    limits: dict[str, int] = {}
+    schema: int = SCHEMA
 
 
 class Item(msgspec.Struct, frozen=True, kw_only=True, tag=str.lower):
@@ -111,6 +119,7 @@ class Burst(Item, frozen=True, kw_only=True):
         deadline_s: The `activeDeadlineSeconds` of each pod, or 0 for no deadline.
         node: The only node on which the pods may run, or empty to allow all nodes.
         large: Whether each pod needs a whole node, so that smaller pods could starve it (I13).
+        namespace: The namespace of the pods, or empty for the namespace that all plans use.
     """
 
     cluster: str
@@ -131,6 +140,22 @@ class Burst(Item, frozen=True, kw_only=True):
     deadline_s: int = 0
     node: str = ""
     large: bool = False
+    namespace: str = ""
+
+
+class Replicas(Burst, frozen=True, kw_only=True):
+    """A burst of pods that have a topology rule, or that belong to a LeaderWorkerSet, or both.
+
+    Attributes:
+        rule: The rule among the pods. Its `selector` is the value of their label `app`.
+        group_size: If not 0, the number of pods in each inferred group. Only the leader of each
+            group has the rule.
+        interval_s: The delay between the creation of two pods.
+    """
+
+    rule: TopologyRule | None = None
+    group_size: int = 0
+    interval_s: float = 0.0
 
 
 class PodStream(Burst, frozen=True, kw_only=True):
@@ -520,6 +545,7 @@ Administration = (
 )
 Operation = (
     Burst
+    | Replicas
     | PodStream
     | Gang
     | Job
@@ -569,6 +595,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
             probes.
         score: The scoring policy of the schedulers.
         reserve_after_s: The age at which a waiting pod may reserve nodes, or 0 for never.
+        full_fleet: Whether the run checks the placement rules and the queue order (I14 and I15).
+        schema: The event schema of the schedulers, which selects their decision logic.
     """
 
     seed: int
@@ -583,6 +611,13 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     hidden_rules: bool = False
     score: str = "most-replicas"
     reserve_after_s: int = 0
+    full_fleet: bool = False
+    schema: int = SCHEMA
+
+    @property
+    def extra_namespaces(self) -> list[str]:
+        """The namespaces that the workload needs besides the namespace that all plans use."""
+        return sorted({item.namespace for item in self.workload if isinstance(item, Burst)} - {""})
 
     @property
     def timings(self) -> Timings:

@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 
 from simulator.fault_generator import FaultGenerator, generate_startup_faults
+from simulator.full_fleet_generator import generate_full_fleet_plan
 from simulator.hidden_rules_generator import generate_hidden_rules_plan
 from simulator.hotspots import Hotspots
 from simulator.plan import ClusterPlan, Fault, Hostile, Plan, StrayDecision
@@ -34,6 +35,9 @@ FIRST_HIDDEN_RULES_SEED: Final = 20_000_000
 FIRST_RESERVATIONS_SEED: Final = 30_000_000
 """The first seed whose schedulers pack accelerators and reserve nodes."""
 
+FIRST_FULL_FLEET_SEED: Final = 40_000_000
+"""The first seed with a backlog of pods that have topology rules, groups and source limits."""
+
 # Every 40th seed loses acknowledged messages, and every 25th seed has no faults at all.
 _DATA_LOSS_PERIOD: Final = 40
 _NO_FAULTS_PERIOD: Final = 25
@@ -51,8 +55,11 @@ def generate_plan(seed: int) -> Plan:
 
     Seeds from `FIRST_HOSTILE_SEED` on produce a small federation with a malicious member. Seeds
     from `FIRST_HIDDEN_RULES_SEED` on produce clusters with rules that mcs does not know instead,
-    and seeds from `FIRST_RESERVATIONS_SEED` on produce plans with node reservations.
+    and seeds from `FIRST_RESERVATIONS_SEED` on produce plans with node reservations. Seeds from
+    `FIRST_FULL_FLEET_SEED` on produce a full fleet with a backlog.
     """
+    if seed >= FIRST_FULL_FLEET_SEED:
+        return generate_full_fleet_plan(seed, _create_random(seed, "full fleet"))
     if seed >= FIRST_RESERVATIONS_SEED:
         return _generate_plan_with_reservations(seed)
     if seed >= FIRST_HIDDEN_RULES_SEED:

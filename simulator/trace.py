@@ -60,6 +60,12 @@ def format_plan(result: RunResult) -> Iterator[StyledText]:
             nodes += f" with {cluster_plan.gpus} GPUs each"
         if cluster_plan.reservable_percent < 100:
             nodes += f", {cluster_plan.reservable_percent} % reservable"
+        if cluster_plan.region:
+            nodes += f" in region {cluster_plan.region}"
+        if cluster_plan.limits:
+            nodes += f"; source limits {cluster_plan.limits}"
+        if cluster_plan.schema < plan.schema:
+            nodes += f"; schema {cluster_plan.schema}"
         roles = " and ".join(cluster_plan.roles)
         yield build_text(
             "  ",

@@ -54,9 +54,11 @@ from simulator.plan import (
     ReleasePod,
     RemoveCluster,
     RemoveNode,
+    Replicas,
     StopAgents,
     Upgrade,
 )
+from simulator.replica_manifests import add_replica_fields
 from simulator.world import World
 
 RETRY_INTERVAL_S: Final = 0.5
@@ -182,9 +184,11 @@ class Users:
             if isinstance(item, Gang) and number == item.count - item.late:
                 await self._fault_phase.wait(item.late_s)
             other_milli = number % 2 and isinstance(item, Gang) and item.other_milli
-            await self._create_pod(
-                cluster, self._build_pod(item, name, milli=other_milli or item.milli)
-            )
+            manifest = self._build_pod(item, name, milli=other_milli or item.milli)
+            if isinstance(item, Replicas):
+                add_replica_fields(manifest, item, number)
+                await self._fault_phase.wait(item.interval_s)
+            await self._create_pod(cluster, manifest, item.namespace or NAMESPACE)
         if item.gate_s:
             await self._fault_phase.wait(item.gate_s)
             for name in names:
@@ -266,8 +270,9 @@ class Users:
             resources["limits"] = {GPU: str(item.gpus)}
         container: dict[str, Any] = {"name": "main", "image": "work", "resources": resources}
         container |= {"args": [POD_MARKER], "env": [{"name": "NOTE", "value": POD_MARKER}]}
-        # Every second pod uses the Secret, which mcs must copy to the target cluster.
-        if name[-1] in "02468":
+        # Every second pod uses the Secret, which mcs must copy to the target cluster. The
+        # extra namespaces have no Secret.
+        if name[-1] in "02468" and not (isinstance(item, Burst) and item.namespace):
             container["envFrom"] = [{"secretRef": {"name": SECRET_NAME}}]
         spec["containers"] = [container]
         return {"metadata": {"name": name, "annotations": annotations}, "spec": spec}
@@ -308,11 +313,13 @@ class Users:
             if pod.metadata.deletion_timestamp is not None:
                 return "Gone"
 
-    async def _create_pod(self, cluster: SimulatedCluster, manifest: dict[str, Any]) -> str:
+    async def _create_pod(
+        self, cluster: SimulatedCluster, manifest: dict[str, Any], namespace: str = NAMESPACE
+    ) -> str:
         """Create a pod, retrying while the API server is down, and return its UID."""
         while True:
             try:
-                pod = await cluster.api.create(PODS, manifest, namespace=NAMESPACE)
+                pod = await cluster.api.create(PODS, manifest, namespace=namespace)
             except Unreachable:
                 await asyncio.sleep(RETRY_INTERVAL_S)
             else:

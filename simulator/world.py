@@ -82,6 +82,8 @@ class World:
         apis = {name: cluster.api for name, cluster in self.clusters.items()}
         secrets = {SECRET: SECRETS.path(), POD_MARKER: PODS.path()}
         self.checkers = Checkers(self.broker, apis, self.keys, secrets=secrets)
+        if plan.full_fleet:
+            self.checkers.enable_placement_checks({c.name: c.limits for c in plan.clusters})
         for name, cluster in self.clusters.items():
             # mcs cannot avoid a second scale-up if the first autoscaler reports nothing.
             if cluster.plan.autoscaler is AutoscalerKind.REPORTING:
@@ -155,7 +157,7 @@ class World:
             Crash: A process exited with an unexpected error.
         """
         for cluster in self.clusters.values():
-            await cluster.set_up()
+            await cluster.set_up(self.plan.extra_namespaces)
         async with asyncio.TaskGroup() as tasks:
             for cluster in self.clusters.values():
                 tasks.create_task(cluster.run())
@@ -366,7 +368,7 @@ class World:
             snapshots=snapshots,
             fork=InlineFork(),
             storage=log,
-            schema=SCHEMA if name in self.upgraded else SCHEMA - 1,
+            schema=self.plan.schema if name in self.upgraded else self.plan.schema - 1,
         )
         self.schedulers[name] = scheduler
 
@@ -385,11 +387,8 @@ class World:
         draw_id: Callable[[], str],
     ) -> StartedProcess:
         cluster = self.clusters[name.split("-")[1]]
-        controllers = (
-            CONTROLLERS
-            if name in self.upgraded
-            else create_older_controllers(self._initial_agent_schema)
-        )
+        schema = cluster.plan.schema if name in self.upgraded else self._initial_agent_schema
+        controllers = CONTROLLERS if schema == SCHEMA else create_older_controllers(schema)
         has_pool = cluster.plan.machines and cluster.plan.declares_pool
         agent = Agent(
             AgentSettings(

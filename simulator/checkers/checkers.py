@@ -11,6 +11,7 @@ from mcs.names import Keys
 from mcs.ports import Stream
 from mcs.projections.serialization import deserialize_state
 from mcs.projections.state import State
+from mcs.quantities import Resources
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.api_server.registry import Request
 from mcs.testing.event_log import MemoryBroker
@@ -26,6 +27,7 @@ from simulator.checkers.journal import Journal
 from simulator.checkers.logged_decisions import LoggedDecisions
 from simulator.checkers.object_history import ObjectHistory
 from simulator.checkers.permissions import PermissionChecker, SecretScanner
+from simulator.checkers.reference_fleet import ReferenceFleet
 from simulator.checkers.reservations import check_binding
 from simulator.checkers.scale_ups import ScaleUpChecker
 from simulator.checkers.state_diff import (
@@ -102,6 +104,13 @@ class Checkers:
         self._scanner.close()
 
     # -- called by the World -------------------------------------------------------------------
+
+    def enable_placement_checks(self, limits: Mapping[str, Resources]) -> None:
+        """Check I14 and I15 too. `limits` has what each target allows every other source."""
+        replay = self.journal.checker
+        replay.fleet = ReferenceFleet(
+            replay.reference_state, replay.causes, replay.reservations.held, limits
+        )
 
     def on_object_write(self, process: str, cluster: str, request: Request) -> None:
         """Check a write by a process that an API server has just executed.
@@ -221,6 +230,16 @@ class Checkers:
         check_resyncs_complete(violations, state, clusters, forged)
         journal.checker.reservations.check_end()
         violations.check()
+
+    def has_outdated_reasons(self) -> bool:
+        """Return whether a waiting proxy shows a reason that is not true at this moment."""
+        state = self.journal.replayed
+        waiting = WaitingReasonChecker(self.history, self._capacity, self.logged, self._keys, state)
+        return any(
+            any(waiting.find_problems(proxy))
+            for proxy in self.history.proxies.values()
+            if proxy.could_run and not (proxy.node or proxy.local)
+        )
 
     def list_clusters_with_forged_resync(self) -> list[str]:
         """List the clusters with a forged resync that never completed, which can block pods."""

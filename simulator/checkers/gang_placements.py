@@ -5,7 +5,8 @@ must reach the size of the gang. The members of an earlier run, which had all fi
 was created, do not count for that pod. All running members must be in one cluster, unless the gang
 may span clusters.
 
-The simulator's gangs consist of bare pods, so this checker ignores owners.
+The simulator's gangs consist of bare pods, so this checker ignores owners. An inferred group is
+not a gang, and `placement_rules` checks it instead.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ class GangPlacementChecker:
         for event in frame.events:
             if isinstance(event, DelegateObserved) and (event.deleting or event.phase.ended):
                 self._stopped.add(event.placement)
-            if isinstance(event, ProxyObserved) and event.group:
+            if isinstance(event, ProxyObserved) and event.group and not event.group.inferred:
                 name = (frame.cluster, event.namespace, event.group.name)
                 if event.uid not in self._members:
                     self._add_member(name, event.uid)

@@ -11,6 +11,8 @@ It also passes each frame to four other checkers:
 - `CauseChecker` checks why a placement ends or is retried (I1, I7).
 - `GangPlacementChecker` checks which pods are placed together (I5).
 - `ReservationChecker` checks which nodes are reserved, and which pods may use them (I13).
+
+In a full fleet, it also checks the placement rules and the queue order (I14, I15).
 """
 
 from __future__ import annotations
@@ -31,6 +33,8 @@ from mcs.projections.membership import FrameAdmission
 from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
 from simulator.checkers.causes import CauseChecker
 from simulator.checkers.gang_placements import GangPlacementChecker
+from simulator.checkers.placement_rules import check_cycle
+from simulator.checkers.reference_fleet import ReferenceFleet
 from simulator.checkers.reference_state import ReferenceState
 from simulator.checkers.reservations import ReservationChecker
 from simulator.checkers.violations import Violations
@@ -43,6 +47,7 @@ class ReplayChecker(Listener):
 
     Attributes:
         cycles: The number of cycles that were recomputed.
+        fleet: The model with which I14 and I15 are checked, or None if they are not checked.
     """
 
     def __init__(self, violations: Violations) -> None:
@@ -51,6 +56,7 @@ class ReplayChecker(Listener):
         self.groups = GangPlacementChecker(self.reference_state, self.causes, violations)
         self.reservations = ReservationChecker(self.reference_state, self.causes, violations)
         self.cycles = 0
+        self.fleet: ReferenceFleet | None = None
         self._violations = violations
         self._expected: Sequence[tuple[str, bytes]] = ()
         self._events: list[Decision] = []
@@ -75,6 +81,8 @@ class ReplayChecker(Listener):
             )
         if frame.index == 0:
             self._begin_cycle(state, frame)
+            if self.fleet is not None:
+                self.fleet.read_membership(state)
         if frame.index < len(self._expected) and self._expected[frame.index] != (subject, data):
             self._report_difference(frame, subject, data)
         self._events += frame.events
@@ -84,6 +92,9 @@ class ReplayChecker(Listener):
         frame = message.frame
         self._next_index = (frame.index + 1) % frame.count
         if not self._next_index:
+            if self.fleet is not None:
+                for invariant, text in check_cycle(self.fleet, self._events, state.features):
+                    self._add_violation(invariant, frame, text)
             self.groups.decide(frame.cycle, self._events)
             self.causes.decide(frame.cycle, self._events, self.reference_state.live, state.now_ns)
             self.reference_state.decide(frame.cycle, self._events)
@@ -153,6 +164,8 @@ class ReplayChecker(Listener):
             self.causes.observe(frame, sequence, state.now_ns)
             self.groups.observe(frame)
             self.reservations.observe(frame)
+            if self.fleet is not None:
+                self.fleet.observe(frame)
 
 
 def _format_excerpt(data: bytes, at: int) -> str:

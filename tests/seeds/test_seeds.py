@@ -8,7 +8,11 @@ from pathlib import Path
 import pytest
 
 from simulator.campaign import run_block
-from simulator.plan_generator import FIRST_HIDDEN_RULES_SEED, FIRST_RESERVATIONS_SEED
+from simulator.plan_generator import (
+    FIRST_FULL_FLEET_SEED,
+    FIRST_HIDDEN_RULES_SEED,
+    FIRST_RESERVATIONS_SEED,
+)
 from tests.support.seeds import SEEDS
 
 FOUND = [
@@ -47,6 +51,20 @@ def test_simulations_with_hundreds_of_reservations_violate_no_invariant(offset):
     block = run_block(begin, begin + 50)
     assert told(block.failures) == []
     assert block.mechanism_counts["a placement avoided reserved nodes"] > 0
+
+
+def test_a_simulation_of_a_full_fleet_violates_no_invariant():
+    assert told(run_block(FIRST_FULL_FLEET_SEED + 2, FIRST_FULL_FLEET_SEED + 3).failures) == []
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("offset", range(0, SEEDS, BLOCK))
+def test_simulations_with_hundreds_of_full_fleets_violate_no_invariant(offset):
+    begin = FIRST_FULL_FLEET_SEED + offset
+    block = run_block(begin, begin + BLOCK)
+    assert told(block.failures) == []
+    assert block.mechanism_counts["a pod waited for a source limit"] > 0
+    assert block.mechanism_counts["a pod waited for a topology rule"] > 0
 
 
 @pytest.mark.e2e

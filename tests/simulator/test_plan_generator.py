@@ -15,10 +15,12 @@ from simulator.plan import (
     ObstacleKind,
     Operation,
     Plan,
+    Replicas,
     Upgrade,
     list_process_names,
 )
 from simulator.plan_generator import (
+    FIRST_FULL_FLEET_SEED,
     FIRST_HIDDEN_RULES_SEED,
     FIRST_HOSTILE_SEED,
     FIRST_RESERVATIONS_SEED,
@@ -28,6 +30,7 @@ from simulator.plan_generator import (
 SEEDS = range(400)
 HIDDEN_RULES_SEEDS = range(FIRST_HIDDEN_RULES_SEED, FIRST_HIDDEN_RULES_SEED + 200)
 RESERVATIONS_SEEDS = range(FIRST_RESERVATIONS_SEED, FIRST_RESERVATIONS_SEED + 100)
+FULL_FLEET_SEEDS = range(FIRST_FULL_FLEET_SEED, FIRST_FULL_FLEET_SEED + 50)
 
 
 def test_each_seed_produces_a_different_reproducible_simulation_plan():
@@ -38,14 +41,19 @@ def test_each_seed_produces_a_different_reproducible_simulation_plan():
 
 
 def test_plan_survives_a_json_round_trip():
-    for seed in (*SEEDS[:50], *HIDDEN_RULES_SEEDS[:20], *RESERVATIONS_SEEDS[:20]):
+    for seed in (
+        *SEEDS[:50],
+        *HIDDEN_RULES_SEEDS[:20],
+        *RESERVATIONS_SEEDS[:20],
+        *FULL_FLEET_SEEDS,
+    ):
         plan = generate_plan(seed)
         assert msgspec.json.decode(msgspec.json.encode(plan), type=Plan) == plan
 
 
 def test_every_kind_of_operation_and_fault_is_generated():
     hostile_seeds = range(FIRST_HOSTILE_SEED, FIRST_HOSTILE_SEED + 9)
-    seeds = (*SEEDS, *hostile_seeds, *HIDDEN_RULES_SEEDS, *RESERVATIONS_SEEDS)
+    seeds = (*SEEDS, *hostile_seeds, *HIDDEN_RULES_SEEDS, *RESERVATIONS_SEEDS, *FULL_FLEET_SEEDS)
     plans = [generate_plan(seed) for seed in seeds]
     assert {type(item) for plan in plans for item in plan.workload} == set(Operation.__args__)
     assert {type(item) for plan in plans for item in plan.faults} == set(Fault.__args__)
@@ -74,8 +82,18 @@ def test_plans_with_hidden_rules_cover_every_obstacle_autoscaler_and_outcome():
         assert any(getattr(probe, feature) for probe in probes)
 
 
+def test_full_fleet_plans_cover_every_topology_rule_with_and_without_an_inferred_group():
+    plans = [generate_plan(seed) for seed in FULL_FLEET_SEEDS]
+    replicas = [item for plan in plans for item in plan.workload if isinstance(item, Replicas)]
+
+    assert len({(each.rule.kind, each.group_size > 0) for each in replicas if each.rule}) == 6
+    assert any(len(plan.extra_namespaces) > 30 for plan in plans)
+    assert any(cluster.limits for plan in plans for cluster in plan.clusters)
+    assert any(cluster.schema < plan.schema for plan in plans for cluster in plan.clusters)
+
+
 def test_generated_plans_have_valid_times_and_process_names():
-    for seed in (*SEEDS, *HIDDEN_RULES_SEEDS, *RESERVATIONS_SEEDS):
+    for seed in (*SEEDS, *HIDDEN_RULES_SEEDS, *RESERVATIONS_SEEDS, *FULL_FLEET_SEEDS):
         plan = generate_plan(seed)
         names = list_process_names(plan.clusters, plan.schedulers)
         assert "source" in plan.clusters[0].roles

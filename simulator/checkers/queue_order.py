@@ -1,0 +1,70 @@
+"""Checks that free capacity goes to the first pod in queue order that can use it (I15).
+
+- A cycle gives no node to a pod while it leaves out an earlier pod or gang that fits on that node.
+- A cycle leaves out no pod or gang that fits throughout that cycle.
+
+These rules protect single pods and complete gangs that wait for their first placement.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from mcs.events.decisions import PodPlaced
+from simulator.checkers.reference_fleet import ReferenceFleet, ReportedPod
+from simulator.checkers.reference_state import ClusterKey
+
+MIN_TURN: Final = 12
+"""The number of placements in one cycle after which a namespace may have used up its turn."""
+
+
+class _SkippedPod(NamedTuple):
+    """A pod that the cycle leaves out, the size of its gang or 1, and the nodes that it can use."""
+
+    pod: ReportedPod
+    size: int
+    nodes: set[ClusterKey]
+
+
+class QueueOrderChecker:
+    """A checker for one cycle, which must be created before `fleet` books the placements."""
+
+    def __init__(self, fleet: ReferenceFleet, placements: Sequence[PodPlaced]) -> None:
+        self._fleet = fleet
+        self._skipped: list[_SkippedPod] = []
+        self._turns: Counter[ClusterKey] = Counter()
+        placed = {event.uid for event in placements}
+        for pod in filter(fleet.is_untried, fleet.pods.values()):
+            group, members = pod.seen.group, fleet.list_members(pod)
+            if group is not None and (group.inferred or len(members) != group.size):
+                continue
+            if all(fleet.is_untried(each) and each.seen.uid not in placed for each in members):
+                nodes = fleet.find_usable_nodes(pod, len(members))
+                self._skipped.append(_SkippedPod(pod, len(members), nodes))
+
+    def check_placement(self, event: PodPlaced) -> Iterator[str]:
+        """Yield a message for each pod that a placement overtakes. Call this before the booking."""
+        placed = self._fleet.pods[event.uid]
+        # A group is placed when its first member reaches the head of the queue.
+        position = min(each.position for each in self._fleet.list_members(placed))
+        for pod, _, nodes in self._list_fitting():
+            is_ahead = pod.position < position and self._turns[pod.namespace] < MIN_TURN
+            if is_ahead and (event.target, event.node) in nodes:
+                where = f"{event.target}/{event.node}"
+                yield f"gives {where} to {event.name}, but {pod.seen.name} is ahead and fits there"
+        self._turns[placed.namespace] += 1
+
+    def check_end(self) -> Iterator[str]:
+        """Yield a message for each pod that still fits after all bookings of the cycle."""
+        for pod, _, nodes in self._list_fitting():
+            yield f"lets {pod.seen.name} wait, although it fits on {'/'.join(min(nodes))}"
+
+    def _list_fitting(self) -> Iterator[_SkippedPod]:
+        """Yield the skipped pods for which some node was usable at every step so far."""
+        for each in self._skipped:
+            if each.nodes:
+                each.nodes.intersection_update(self._fleet.find_usable_nodes(each.pod, each.size))
+            if each.nodes:
+                yield each

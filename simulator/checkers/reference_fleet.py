@@ -1,0 +1,250 @@
+"""A slow and obvious model of the nodes that a waiting pod may use, at each step of a cycle.
+
+The model covers the pods of full-fleet plans. Those pods have no node selectors or volumes, the
+members of a group have equal requests, and every cluster accepts all namespaces.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from mcs.events.constraints import TopologyRule
+from mcs.events.decisions import Decision, NodesReserved, PodPlaced
+from mcs.events.frames import ObservationFrame
+from mcs.events.observations import DelegateObserved, ProxyObserved
+from mcs.projections.state import State
+from mcs.quantities import PODS, Resources
+from simulator.checkers.causes import CauseChecker
+from simulator.checkers.reference_state import DEFAULT_MAX_PODS, ClusterKey, ReferenceState
+
+
+class ReportedPod(NamedTuple):
+    """The last report about an elected pod, with the source cluster and the schema of its frame."""
+
+    source: str
+    schema: int
+    seen: ProxyObserved
+
+    @property
+    def namespace(self) -> ClusterKey:
+        """The pod's source and namespace."""
+        return self.source, self.seen.namespace
+
+    @property
+    def position(self) -> tuple[int, str, str]:
+        """A key that sorts pods in queue order."""
+        return -self.seen.priority, self.seen.created, self.seen.uid
+
+    @property
+    def rules(self) -> list[TopologyRule]:
+        """The pod's required topology rules."""
+        return [rule for rule in self.seen.constraints.topology if not rule.weight]
+
+
+class ReferenceFleet:
+    """The pods, the free capacity and the limits, including the placements of the current cycle.
+
+    It must receive every accepted observation frame, and each cycle before `reference`, `causes`
+    and `held` reflect that cycle. `limits` has what each target allows every other source.
+
+    Attributes:
+        pods: The elected pods, by UID.
+        booked: The placements of the current cycle so far, by the UID of their pod.
+        withdrawn: The placements that earlier cycles have withdrawn.
+    """
+
+    def __init__(
+        self,
+        reference: ReferenceState,
+        causes: CauseChecker,
+        held: Mapping[str, NodesReserved],
+        limits: Mapping[str, Resources],
+    ) -> None:
+        self.reference = reference
+        self.pods: dict[str, ReportedPod] = {}
+        self.booked: dict[str, PodPlaced] = {}
+        self.withdrawn: set[str] = set()
+        self._causes, self._held, self._limits = causes, held, limits
+        self._delegates: dict[str, DelegateObserved] = {}
+        self._open_targets: dict[str, list[str]] = {}
+        self._backed_off: set[str] = set()
+        self._overcommitted: set[str] = set()
+        self._reservations: list[NodesReserved] = []
+        self._free: dict[ClusterKey, Counter[str]] = {}
+
+    def observe(self, frame: ObservationFrame) -> None:
+        """Record the proxies and delegates that an accepted frame reports."""
+        for event in frame.events:
+            if isinstance(event, ProxyObserved):
+                self.pods[event.uid] = ReportedPod(frame.cluster, frame.schema, event)
+            elif isinstance(event, DelegateObserved):
+                self._delegates[event.placement] = event
+
+    def read_membership(self, state: State) -> None:
+        """Record the targets that are open to each source, given the state before a cycle."""
+        alive = [m for m in state.membership.members.values() if not (m.lost or m.removed)]
+        self._backed_off = {target for target, *_ in state.rests.get_active(state.elapsed_ms)}
+        targets = [
+            member.name
+            for member in alive
+            if "target" in member.roles
+            and member.is_capacity_known
+            and not (member.left or member.cordoned)
+        ]
+        self._open_targets = {
+            source.name: [name for name in targets if not source.cordons.get(name)]
+            for source in alive
+        }
+
+    def begin_cycle(self, events: Sequence[Decision]) -> None:
+        """Compute the free capacity before a cycle, and the reservations during that cycle."""
+        self.booked, self._free, self._overcommitted = {}, {}, set()
+        added = (event for event in events if isinstance(event, NodesReserved))
+        self._reservations = [*self._held.values(), *added]
+        for place, (node, _) in self.reference.nodes.items():
+            free = Counter(node.allocatable)
+            free.subtract(self.reference.used(place))
+            if node.ready and not node.cordoned:
+                self._free[place] = free
+            # A delegate whose booked node is full may need the room on any other node.
+            if min(free.values()) < 0:
+                self._overcommitted.add(place[0])
+
+    def book(self, event: PodPlaced) -> None:
+        """Apply a placement of the current cycle."""
+        self.booked[event.uid] = event
+        if (free := self._free.get((event.target, event.node))) is not None:
+            free.subtract({**event.requests, PODS: 1})
+
+    # -- pods ----------------------------------------------------------------------------------
+
+    def is_untried(self, pod: ReportedPod) -> bool:
+        """Return whether a pod waits for its first placement, so that it has no back-off."""
+        seen = pod.seen
+        is_blocked = seen.ended or seen.local_node or seen.missing or self.is_terminating(pod)
+        return not (is_blocked or self._causes.get_last_placement(seen.uid))
+
+    def is_terminating(self, pod: ReportedPod) -> bool:
+        """Return whether a pod or its delegate was deleted."""
+        delegate = self._delegates.get(self.reference.live.get(pod.seen.uid, ""))
+        return self._causes.is_deleted(pod.seen.uid) or (delegate is not None and delegate.deleting)
+
+    def is_staying(self, pod: ReportedPod) -> bool:
+        """Return whether a pod has a node, and is not terminating, withdrawn or unable to start."""
+        placement = self.reference.live.get(pod.seen.uid, "")
+        is_stuck = placement in self._delegates and self._delegates[placement].problem
+        is_leaving = is_stuck or placement in self.withdrawn or self.is_terminating(pod)
+        return self.locate(pod) is not None and not is_leaving
+
+    def locate(self, pod: ReportedPod) -> ClusterKey | None:
+        """Return the cluster and the node that a pod uses or has booked, or None."""
+        uid = pod.seen.uid
+        if pod.seen.ended:
+            return None
+        if uid in self.booked:
+            return self.booked[uid].target, self.booked[uid].node
+        if pod.seen.local_node and not self._causes.is_deleted(uid):
+            return pod.source, pod.seen.local_node
+        charge = self.reference.charges.get(self.reference.live.get(uid, ""))
+        return charge.place if charge is not None else None
+
+    def find_clusters(self, pods: Iterable[ReportedPod]) -> set[str]:
+        """Return the clusters in which some of the pods use or have booked a node."""
+        return {place[0] for place in map(self.locate, pods) if place is not None}
+
+    def list_members(self, pod: ReportedPod) -> list[ReportedPod]:
+        """List all members of a pod's group, or only the pod if it has no group."""
+        if pod.seen.group is None:
+            return [pod]
+        group = (pod.namespace, pod.seen.group)
+        return [each for each in self.pods.values() if (each.namespace, each.seen.group) == group]
+
+    # -- topology ------------------------------------------------------------------------------
+
+    def list_replicas(self, pod: ReportedPod, rule: TopologyRule) -> list[ReportedPod]:
+        """List the other pods that count for a rule. A terminating pod only repels other pods."""
+        return [
+            each
+            for each in self.pods.values()
+            if each is not pod
+            and each.namespace == pod.namespace
+            and rule in each.seen.constraints.topology
+            and (rule.kind == "anti-affinity" or not self.is_terminating(each))
+        ]
+
+    def get_domain(self, place: ClusterKey, rule: TopologyRule) -> str:
+        """Return the value that a node has for the topology key of a rule."""
+        known = self.reference.nodes.get(place)
+        return known[0].labels.get(rule.key, "") if known is not None else ""
+
+    def count_replicas(self, pod: ReportedPod, rule: TopologyRule) -> Counter[str]:
+        """Count the other replicas of a pod in each domain."""
+        places = map(self.locate, self.list_replicas(pod, rule))
+        return Counter(self.get_domain(place, rule) for place in places if place is not None)
+
+    def is_forbidden(self, pod: ReportedPod, rule: TopologyRule, place: ClusterKey) -> bool:
+        """Return whether a rule keeps a pod off a node, even if all other nodes are full."""
+        if rule.kind == "affinity":
+            replicas = self.list_replicas(pod, rule)
+            clusters = self.find_clusters(filter(self.is_staying, replicas))
+            # Replicas that cannot start bind only a pod that has not failed anywhere itself.
+            if not clusters and self.is_untried(pod):
+                clusters = self.find_clusters(replicas)
+            return bool(clusters) and place[0] not in clusters
+        counts = self.count_replicas(pod, rule)
+        count = counts[self.get_domain(place, rule)]
+        if rule.kind == "anti-affinity":
+            return count > 0
+        largest = sorted(counts.values(), reverse=True) + [0] * rule.min_domains
+        return count + 1 - largest[rule.min_domains - 1] > rule.max_skew
+
+    # -- capacity ------------------------------------------------------------------------------
+
+    def list_target_nodes(self, pod: ReportedPod) -> list[ClusterKey]:
+        """List the schedulable nodes of the targets that are open to a pod's source."""
+        return [place for place in self._free if place[0] in self._open_targets.get(pod.source, ())]
+
+    def count_within_limits(
+        self, pod: ReportedPod, target: str, reservations: Iterable[NodesReserved] = ()
+    ) -> int:
+        """Count how many more such pods a target allows their source, besides `reservations`."""
+        if target == pod.source or not self._limits.get(target):
+            return DEFAULT_MAX_PODS
+        left, placed = Counter(self._limits[target]), self.reference.placed
+        charged = (placed[key] for key in self.reference.charges if key in placed)
+        for event in (*charged, *self.booked.values()):
+            if (event.source, event.target) == (pod.source, target):
+                left.subtract({**event.requests, PODS: 1})
+        for node in (n for held in reservations if held.source == pod.source for n in held.nodes):
+            if node.cluster == target:
+                left.subtract(node.requests)
+        return _count_fitting(pod, left, self._limits[target])
+
+    def find_usable_nodes(self, pod: ReportedPod, count: int) -> set[ClusterKey]:
+        """Return the nodes with room for an untried pod, in clusters that fit `count` such pods."""
+        ahead = [held for held in self._reservations if self.pods[held.uid].position < pod.position]
+        reserved = {(node.cluster, node.name) for held in ahead for node in held.nodes}
+        usable: set[ClusterKey] = set()
+        uncertain = self._backed_off | self._overcommitted
+        for target in set(self._open_targets.get(pod.source, ())) - uncertain:
+            room = {
+                place: fitting
+                for place, free in self._free.items()
+                if place[0] == target
+                and place not in reserved
+                and (fitting := _count_fitting(pod, free, (*pod.seen.requests, PODS))) > 0
+                and not any(self.is_forbidden(pod, rule, place) for rule in pod.rules)
+            }
+            if (
+                room
+                and min(sum(room.values()), self.count_within_limits(pod, target, ahead)) >= count
+            ):
+                usable.update(room)
+        return usable
+
+
+def _count_fitting(pod: ReportedPod, free: Counter[str], resources: Iterable[str]) -> int:
+    requests = {**pod.seen.requests, PODS: 1}
+    return min(free[name] // requests[name] for name in resources)
