@@ -198,7 +198,9 @@ def _build_probe(path: str, *, every_s: int, failures: int) -> Json:
     return {
         "httpGet": {"path": path, "port": "metrics"},
         "periodSeconds": every_s,
-        "timeoutSeconds": 5,
+        # A busy scheduler responds only between two cycles. With a timeout below the period, every
+        # probe could miss those moments.
+        "timeoutSeconds": max(5, every_s),
         "failureThreshold": failures,
     }
 

@@ -24,3 +24,5 @@ def test_probes_allow_two_minutes_to_start_and_thirty_seconds_to_respond(text):
         starting, living = container["startupProbe"], container["livenessProbe"]
         assert starting["failureThreshold"] * starting["periodSeconds"] >= 120
         assert living["failureThreshold"] * living["periodSeconds"] >= 30
+        # A probe must be pending whenever a busy scheduler is between two cycles.
+        assert living["timeoutSeconds"] >= living["periodSeconds"]

@@ -87,7 +87,7 @@ spec:
             path: /healthz
             port: metrics
           periodSeconds: 10
-          timeoutSeconds: 5
+          timeoutSeconds: 10
           failureThreshold: 6
         readinessProbe:
           httpGet:
