@@ -116,7 +116,7 @@ class SchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         policy: The scheduling policy that this scheduler activates when it becomes active.
-        silence_s: A standby takes over if an expected decision is missing for this long.
+        silence_s: A standby takes over after this long without a decision or a busy signal.
         mark_s: The maximum interval between two appends of the active scheduler.
         rest_s: The same interval while only heartbeats arrive. The policy's `max_gap_s` caps it.
         slice_messages: The maximum number of messages folded between two cycles (about 50 ms).

@@ -11,16 +11,20 @@ from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.fork import ProcessFork
 from mcs.adapters.process.lifecycle import freeze_gc
+from mcs.adapters.process.loop_thread import run_in_own_thread
 from mcs.adapters.process.metrics import (
     instrument_event_log,
     register_log_size_metrics,
     register_state_metrics,
 )
-from mcs.app.log_source import LogSource, register_certificate_metric, wait_for_log
+from mcs.app.log_source import LogSource, open_nats, register_certificate_metric, wait_for_log
 from mcs.app.process import ProcessSettings, generate_id, serve_metrics
 from mcs.decisions.capacity import kernel
+from mcs.errors import McsError
 from mcs.planning.forecast import forecast_if_federation_is_small
 from mcs.projections.state import State
+from mcs.runtime.retry import retry
+from mcs.scheduler.busy_signal import BusySignalSender
 from mcs.scheduler.rehearsal import rehearse_policy
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
@@ -76,9 +80,27 @@ async def run_scheduler(
             storage=log,
             on_active=freeze_gc,
             forecasts=forecast_if_federation_is_small,
+            run_busy_signal=lambda sender: _run_busy_signal(source, sender),
         )
         freeze_gc()
         await scheduler.run()
+
+
+async def _run_busy_signal(source: LogSource, sender: BusySignalSender) -> None:
+    """Send busy signals from a thread that has its own connection to NATS, until cancelled."""
+
+    async def connect_and_send() -> None:
+        async with open_nats(source, name="mcs scheduler (busy signal)") as requests:
+            await sender.run_in_other_thread(requests)
+
+    # The scheduler also works without the signal, so an error must not stop the process.
+    what = "cannot send busy signals, so a standby may take over during a slow cycle"
+    try:
+        await run_in_own_thread(
+            lambda: retry(connect_and_send, SystemClock(), on=McsError, what=what, wait_s=1.0)
+        )
+    except Exception:
+        _logger.exception(what)
 
 
 async def run_scheduler_dry_run(

@@ -136,13 +136,22 @@ class MergedStreams:
     async def fold_next_observations(self, *, timeout_s: float | None, limit: int) -> int:
         """Fold the available observations, waiting up to `timeout_s` for the first one.
 
-        Folding stops after `limit` messages or `SLICE_BYTES` bytes.
-
         Returns:
-            The number of messages that were folded.
+            The number of messages that were folded, which is at most `limit`.
         """
+        await self.wait_for_observations(timeout_s=timeout_s)
+        return self.fold_pending_observations(limit=limit)
+
+    async def wait_for_observations(self, *, timeout_s: float | None) -> None:
+        """Wait up to `timeout_s` until there is an observation to fold."""
         if not self._pending:
             self._pending.extend(await self.read_observations(timeout_s=timeout_s))
+
+    def fold_pending_observations(self, *, limit: int) -> int:
+        """Fold the observations that have been read, and return the number of folded messages.
+
+        Folding stops after `limit` messages or `SLICE_BYTES` bytes.
+        """
         count = size = 0
         while self._pending and count < limit and size < SLICE_BYTES:
             stored = self._pending.popleft()

@@ -1,7 +1,8 @@
 """The scheduler process. One process is active at a time, and the others are standbys.
 
 Optimistic concurrency selects the active process. A standby folds the log, and claims the next term
-when an expected decision does not arrive. The active scheduler repeats this cycle:
+when neither an expected decision nor a busy signal arrives. The active scheduler repeats this
+cycle:
 
     1. Wait for observations, at most until its next heartbeat is due.
     2. Fold a bounded number of them.
@@ -20,7 +21,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Coroutine, Mapping
+from typing import Any
 
 import mcs
 from mcs.decisions.cycle import decide, warm_up_caches
@@ -61,6 +63,7 @@ from mcs.ports import (
 from mcs.projections.state import RULES, State
 from mcs.runtime.control.resyncs import send_resync_request
 from mcs.runtime.log_fields import get_decision_log_fields
+from mcs.scheduler.busy_signal import BusySignalReceiver, BusySignalSender
 from mcs.scheduler.forecaster import ForecastFunction, StartTimeForecaster
 from mcs.scheduler.retention import LogTrimmer
 from mcs.settings import SchedulerSettings
@@ -78,7 +81,7 @@ class Scheduler:
 
     Args:
         log: The event log.
-        requests: The transport for requests to agents.
+        requests: The transport for requests to agents and to other schedulers.
         clock: The process's clock.
         settings: The scheduler's settings.
         draw_id: Returns a random id for a claim.
@@ -89,6 +92,9 @@ class Scheduler:
         on_active: Called when the scheduler becomes active, before its first cycle.
         schema: The newest event schema that agents may write. Upgrade tests pass an older one.
         forecasts: Computes the forecasts that source clusters show on waiting pods.
+        run_busy_signal: Runs the sender of busy signals until it is cancelled. A real process does
+            this in another thread, because a cycle blocks the event loop. By default, the sender
+            runs in the scheduler's event loop, which keeps simulations deterministic.
 
     Attributes:
         state: The folded state. Other code in this process may read it, but must not modify it.
@@ -109,6 +115,7 @@ class Scheduler:
         on_active: Callable[[], None] = lambda: None,
         schema: int = SCHEMA,
         forecasts: ForecastFunction | None = None,
+        run_busy_signal: Callable[[BusySignalSender], Coroutine[Any, Any, None]] | None = None,
     ) -> None:
         self.state = State()
         self.active = False
@@ -130,8 +137,14 @@ class Scheduler:
             log, clock, settings, storage=storage, snapshots=snapshots, fork=fork
         )
         self._forecaster = StartTimeForecaster(requests, fork, clock, forecasts)
+        self._busy_sender = BusySignalSender(clock, settings.silence_s)
+        self._busy_receiver = BusySignalReceiver(clock)
+        self._run_busy_signal = run_busy_signal or (
+            lambda sender: sender.run_in_scheduler_loop(requests)
+        )
         self._streams = MergedStreams(self._log, self.state, strict=True)
         self._appended_s = 0.0
+        self._standbys_expect_idle = False
         self._ticked_s = 0.0
         self._checked_s = 0.0
         # This flag is true if the last cycle stopped at its size limit and left some decisions for
@@ -151,10 +164,13 @@ class Scheduler:
         Raises:
             LogLost: The log lost messages or was replaced.
         """
+        busy_signal = asyncio.create_task(self._run_busy_signal(self._busy_sender))
         try:
             while True:
                 await self._run_term()
         finally:
+            busy_signal.cancel()
+            await asyncio.wait([busy_signal])
             await self._snapshotter.close()
             await self._retention.close()
             await self._forecaster.close()
@@ -165,13 +181,15 @@ class Scheduler:
         self._streams = MergedStreams(self._log, self.state, strict=True)
         try:
             await self._restore()
-            await self._stand_by()
-            await self._streams.stop_reading_decisions()
-            # NATS might have lost the previous scheduler's last decision. In that case, this
-            # scheduler's takeover event was stored under the same sequence, which hides the loss.
-            # The last clock tick in the log still refers to the lost decision, so check that tick
-            # against the stored decisions.
-            await check_clock_tick_decision_is_stored(self._log)
+            async with self._busy_receiver.subscribe(self._requests):
+                await self._stand_by()
+            with self._busy_sender.pause():
+                await self._streams.stop_reading_decisions()
+                # NATS might have lost the previous scheduler's last decision. In that case, this
+                # scheduler's takeover event was stored under the same sequence, which hides the
+                # loss. The last clock tick in the log still refers to the lost decision, so check
+                # that tick against the stored decisions.
+                await check_clock_tick_decision_is_stored(self._log)
             self._on_active()
             self.active = True
             _logger.info("active: term %d", self.state.term)
@@ -181,9 +199,11 @@ class Scheduler:
             _logger.warning("leadership lost: %s; returning to standby", error)
         except Unavailable as error:
             _logger.warning("the log cannot be reached: %s; returning to standby", error)
-            await self._clock.sleep(self._settings.retry_s)
+            with self._busy_sender.pause():
+                await self._clock.sleep(self._settings.retry_s)
         finally:
             self.active = False
+            self._busy_sender.end_term()
             # Break the reference cycle between the inventory and its cache. After `gc.freeze()`,
             # the garbage collector would never free them.
             self.state.inventory.cache = None
@@ -194,15 +214,17 @@ class Scheduler:
         settings = self._settings
         wait_s = self._appended_s + self._interval_s() - self._clock.monotonic()
         wait_s = 0.0 if self._has_more_work else max(0.0, wait_s)
-        folded = await self._streams.fold_next_observations(
-            timeout_s=wait_s, limit=settings.slice_messages
-        )
+        with self._busy_sender.pause():
+            await self._streams.wait_for_observations(timeout_s=wait_s)
+        folded = self._streams.fold_pending_observations(limit=settings.slice_messages)
         if self._clock.monotonic() - self._checked_s >= settings.compare_s:
             self._checked_s = self._clock.monotonic()
-            await self._log.try_check_integrity()
+            with self._busy_sender.pause():
+                await self._log.try_check_integrity()
         idle = not folded and not self._has_more_work
         if idle or self._clock.monotonic() - self._ticked_s >= self._interval_s():
-            await self._tick()
+            with self._busy_sender.pause():
+                await self._tick()
         # An erasure triggers only one trim, which needs the base snapshot that is being saved.
         if not self._snapshotter.is_saving_base:
             self._retention.trim_if_due(self.state.compaction)
@@ -217,9 +239,23 @@ class Scheduler:
     def _interval_s(self) -> float:
         """Return the longest time that may currently pass between two appends of decisions."""
         settings = self._settings
-        if self._streams.seconds_since_last_activity < _IDLE_AFTER_S:
+        # After a slow cycle or an outage, this scheduler can fold a whole idle minute at once. The
+        # standbys fold that minute only after the next append, so that append must not be delayed.
+        is_idle = self._streams.seconds_since_last_activity >= _IDLE_AFTER_S
+        if not (is_idle and self._standbys_expect_idle):
             return settings.mark_s
         return max(settings.mark_s, min(settings.rest_s, self.state.policy.max_gap_s))
+
+    def _looks_idle_to_standbys(self) -> bool:
+        """Return whether a standby with the current state tolerates the longer, idle interval.
+
+        A standby folds observations later than the active scheduler, so it measures a shorter idle
+        time. To compensate, a standby uses half of the threshold.
+        """
+        return (
+            self.state.decided.sequence > 0
+            and self._streams.seconds_since_last_activity > _IDLE_AFTER_S / 2
+        )
 
     async def _restore(self) -> None:
         """Restore the newest snapshot, and fold the rest of the log."""
@@ -242,24 +278,17 @@ class Scheduler:
 
         The active scheduler appends at least every second while there are observations other than
         heartbeats. After a minute without any, it appends less often, so a standby waits longer.
+        During a slow cycle, the active scheduler sends busy signals instead.
         """
         settings = self._settings
         waited_s, decision_due = 0.0, False
         while True:
             warm_up_caches(self.state)
-            if await self._streams.fold_next_decisions(timeout_s=settings.silence_s):
+            if await self._wait_for_decisions():
                 waited_s, decision_due = 0.0, False
                 continue
             waited_s += settings.silence_s
-            # The active scheduler appends less often once it has been idle for `_IDLE_AFTER_S`, and
-            # a standby must not mistake that for a failure. The standby folds observations later
-            # than the active scheduler, so it measures a shorter idle time. To compensate, the
-            # standby uses half of the threshold.
-            is_idle = (
-                self.state.decided.sequence > 0
-                and self._streams.seconds_since_last_activity > _IDLE_AFTER_S / 2
-            )
-            if is_idle and not decision_due and waited_s <= settings.rest_s:
+            if self._looks_idle_to_standbys() and not decision_due and waited_s <= settings.rest_s:
                 decision_due = await self._streams.has_new_activity()
                 continue
             if self._streams.unknown:
@@ -277,6 +306,10 @@ class Scheduler:
             if not await self._log.try_check_integrity():
                 await self._clock.sleep(settings.retry_s)
                 continue
+            # If this process was stalled, its timeout can expire before it reads the signals that
+            # have arrived. The requests of the check above have made it read those signals.
+            if self._get_busy_timeout_s():
+                continue
             claim = SchedulerClaimed(
                 term=self.state.term + 1, id=self._draw_id(), version=mcs.__version__
             )
@@ -286,6 +319,19 @@ class Scheduler:
                 # Another scheduler appended first, so remain a standby.
                 continue
             return
+
+    async def _wait_for_decisions(self) -> bool:
+        """Fold the next decisions, or return False after `silence_s` without any busy signal."""
+        timeout_s = self._settings.silence_s
+        while not await self._streams.fold_next_decisions(timeout_s=timeout_s):
+            if not (timeout_s := self._get_busy_timeout_s()):
+                return False
+        return True
+
+    def _get_busy_timeout_s(self) -> float:
+        """Return the seconds for which the last busy signal still prevents a takeover, or 0."""
+        left_s = self._settings.silence_s - self._busy_receiver.measure_silence_s(self.state.term)
+        return left_s if left_s > _TIMER_SLACK_S else 0.0
 
     def _activation_events(self) -> tuple[PolicyActivated, ...]:
         """Return a `PolicyActivated` event if this scheduler's setup is not yet active in the log.
@@ -303,7 +349,9 @@ class Scheduler:
         # A `SchedulerClaimed` event, by which this scheduler takes over, starts the next term.
         term = self.state.term + isinstance(events[0], SchedulerClaimed)
         cycle = build_cycle_frames(self.state, term, events, schema=self._schema)
-        await self._append_until_resolved(cycle)
+        with self._busy_sender.pause():
+            await self._append_until_resolved(cycle)
+        self._busy_sender.record_append(term)
         if self.active:
             compacts = any(isinstance(event, CompactionStarted) for event in events)
             self._snapshotter.save_if_due(self.state, base=compacts)
@@ -314,6 +362,7 @@ class Scheduler:
         for event in events if _logger.isEnabledFor(logging.DEBUG) else ():
             _logger.debug("decided: %s", _describe(event), extra=get_decision_log_fields(event))
         self._appended_s = self._clock.monotonic()
+        self._standbys_expect_idle = self._looks_idle_to_standbys()
 
     async def _append_until_resolved(self, cycle: FramedCycle) -> None:
         """Append a cycle, retrying until it is stored or another scheduler has appended first.

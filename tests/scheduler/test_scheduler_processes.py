@@ -1,5 +1,6 @@
-"""Three real schedulers on a real nats-server: one is killed, one is paused and resumed."""
+"""Tests of real schedulers on a real nats-server, which are killed, paused or kept busy."""
 
+import asyncio
 import re
 import signal
 import sys
@@ -22,8 +23,24 @@ from tests.support.live_agents import Live
 from tools.polling import eventually
 from tools.process.processes import Process
 from tools.servers.nats import NatsServer
+from tools.servers.nats_credentials import FederationCredentials
 
 pytestmark = pytest.mark.live
+
+# This program is `mcs`, except that a cycle computes for as long as the file `BUSY` exists.
+BUSY_PROGRAM = """
+import os
+from mcs.__main__ import main
+from mcs.scheduler import scheduler
+
+def decide_slowly(state, decide=scheduler.decide):
+    while os.path.exists(BUSY):
+        sum(number * number for number in range(500_000))
+    return decide(state)
+
+scheduler.decide = decide_slowly
+main()
+"""
 
 
 class Schedulers:
@@ -33,9 +50,9 @@ class Schedulers:
         self.folder, self.url, self.flags = folder, url, flags
         self.processes = {}
 
-    def spawn(self, name):
+    def spawn(self, name, program=("-m", "mcs")):
         log = self.folder / f"{name}.log"
-        command = [sys.executable, "-m", "mcs", "scheduler", "--nats", self.url, *self.flags]
+        command = [sys.executable, *program, "scheduler", "--nats", self.url, *self.flags]
         process = Process(name, command, log=log, ready=lambda: "folded " in log.read_text())
         process.spawn()
         self.processes[name] = process
@@ -150,6 +167,50 @@ async def test_a_killed_scheduler_is_replaced_and_a_paused_scheduler_steps_down(
         for process in schedulers.processes.values():
             if process.running:
                 process._child.send_signal(signal.SIGCONT)
+        schedulers.close()
+        server.close()
+
+
+async def test_a_scheduler_that_blocks_its_event_loop_keeps_its_term_until_it_is_paused(tmp_path):
+    users, busy = FederationCredentials(tmp_path / "users", ["c1"]), tmp_path / "busy"
+    server = NatsServer(tmp_path / "nats", configuration=users.configuration())
+    schedulers = Schedulers(tmp_path, server.url, "--nats-dir", str(tmp_path / "users"))
+    signals = []
+    try:
+        await server.start()
+        log = await connect(server.url, credentials=users.credentials)
+        await create_or_validate_streams(log)
+        await log.subscribe("mcs.ctl._scheduler._standby.*", lambda *each: signals.append(each))
+        agents = Live(log)
+        await agents.joins("c1", node(cpu=1_000_000))
+        first = schedulers.spawn("s1", ("-c", f"BUSY = {str(busy)!r}{BUSY_PROGRAM}"))
+        await eventually(schedulers.active)
+        second = schedulers.spawn("s2")
+        await second.wait_ready()
+
+        busy.touch()
+        agents.proxies("c1", proxy("u1"))
+        await agents.send()
+        # Sending this many signals takes more than twice the standby's timeout.
+        await eventually(lambda: len(signals) > 16)
+        busy.unlink()
+        await eventually(lambda: decided(log, PodPlaced))
+        assert len(await decided(log, SchedulerClaimed)) == 1
+
+        busy.touch()
+        signals.clear()
+        await eventually(lambda: len(signals) > 2)
+        first.pause()
+        await eventually(lambda: is_active(second))
+        busy.unlink()
+        first.resume()
+        await eventually(lambda: deposed(first))
+
+        first._child.terminate()
+        assert await asyncio.to_thread(first._child.wait, 30) == 0
+        assert not re.search("violation|Traceback", first.log.read_text(), re.IGNORECASE)
+        await log.close()
+    finally:
         schedulers.close()
         server.close()
 
