@@ -19,11 +19,12 @@ from mcs.admission.not_elected import explain_personal_scc, has_elect_annotation
 from mcs.admission.review_response import RequestingUser
 from mcs.errors import BadGroup, BadManifest
 from mcs.events.groups import Group
+from mcs.events.shortening import measure_encoded_size
 from mcs.kubernetes.cluster_labels import excludes_cluster, needs_cluster_labels
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.dependencies import list_pod_dependencies
-from mcs.kubernetes.observations import check_observation_size, measure_encoded_size
+from mcs.kubernetes.observations import check_observation_size
 from mcs.kubernetes.pods.constraints import extract_scheduling_constraints
 from mcs.kubernetes.pods.pod_groups import find_native_group_name, parse_pod_group
 from mcs.kubernetes.pods.proxy import (

@@ -29,6 +29,7 @@ from mcs.decisions.upkeep.delegate_updates import update_delegates
 from mcs.decisions.upkeep.withdrawals import decide_withdrawals
 from mcs.events.decisions import ClusterLost, ClusterRecovered, ClusterRemoved, Decision
 from mcs.projections.membership import ClusterMember
+from mcs.projections.node_limits import list_oversized_nodes
 from mcs.projections.state import State
 
 
@@ -49,7 +50,7 @@ def decide(state: State, options: PlacementOptions | None = None) -> CycleResult
 
     Only simulations pass `options`.
     """
-    budget = CycleBudget(state.policy)
+    budget = CycleBudget(state.policy, limits_decisions=state.features.size_limits)
     for name in sorted(state.membership.members):
         event = _decide_cluster(state, state.membership.members[name])
         if event is not None and not budget.try_add_decision(event):
@@ -72,7 +73,14 @@ def compute_cycle_decisions(state: State) -> tuple[Decision, ...]:
 
 def warm_up_caches(state: State) -> None:
     """Build the caches that the first cycle needs, without deciding anything."""
-    ClusterSelector(state)
+    # The arrays for an oversized node could exhaust the memory of a standby before it has activated
+    # the schema that limits the node.
+    if (
+        state.features.size_limits
+        or state.inventory.cache
+        or not list_oversized_nodes(state.inventory)
+    ):
+        ClusterSelector(state)
 
 
 def _decide_cluster(

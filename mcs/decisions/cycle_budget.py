@@ -6,10 +6,12 @@ from collections.abc import Sequence
 
 import msgspec
 
+from mcs.decisions.decision_limits import LARGE_DECISION_BYTES, shorten_decision
 from mcs.events import subjects
 from mcs.events.decisions import (
     Decision,
     PlacementDecision,
+    PodPlaced,
     Policy,
     ProxyDecision,
     ProxyReleased,
@@ -33,11 +35,15 @@ def get_decision_subject(event: Decision) -> str:
 class CycleBudget:
     """A collector that accepts decisions until a cycle's limit of bytes or frames is reached.
 
+    With `limits_decisions`, a decision that is too large for a message is shortened. If that is not
+    possible, the decision is omitted but counts as added, so that it does not block other pods.
+
     Attributes:
         bytes: The encoded size of the accepted decisions.
     """
 
-    def __init__(self, policy: Policy) -> None:
+    def __init__(self, policy: Policy, *, limits_decisions: bool = True) -> None:
+        self._limits_decisions = limits_decisions
         self._policy = policy
         self._events: list[Decision] = []
         self.bytes = self._frames = 0
@@ -58,7 +64,7 @@ class CycleBudget:
     def try_add_all_decisions(self, events: Sequence[Decision]) -> bool:
         """Add all of the decisions or none of them, and return whether they were added."""
         before = len(self._events), self.bytes, self._frames, dict(self._by_subject)
-        if all(self._add(event) for event in events):
+        if all(self._add(event, together=True) for event in events):
             return True
         count, self.bytes, self._frames, self._by_subject = before
         del self._events[count:]
@@ -66,11 +72,18 @@ class CycleBudget:
 
     def fits_empty_cycle(self, events: Sequence[Decision]) -> bool:
         """Return whether the decisions would fit into an empty cycle."""
-        return CycleBudget(self._policy).try_add_all_decisions(events)
+        empty = CycleBudget(self._policy, limits_decisions=self._limits_decisions)
+        return empty.try_add_all_decisions(events)
 
-    def _add(self, event: Decision, *, first: bool = False) -> bool:
+    def _add(self, event: Decision, *, first: bool = False, together: bool = False) -> bool:
         """Add a decision if it fits or is the cycle's first, and return whether it was added."""
         subject, size = get_decision_subject(event), len(_encoder.encode(event)) + 1
+        if size > LARGE_DECISION_BYTES and self._limits_decisions:
+            shortened = shorten_decision(event)
+            if shortened is None:
+                # A gang must not start without one of its members.
+                return not (together and isinstance(event, PodPlaced))
+            event, size = shortened, len(_encoder.encode(shortened)) + 1
         before = self._by_subject.get(subject, 0)
         frames = self._frames + _estimate_frames(before + size) - _estimate_frames(before)
         total = self.bytes + size

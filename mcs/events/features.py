@@ -34,6 +34,7 @@ class SchemaFeatures(NamedTuple):
         second_gang_order: A mixed gang that does not fit is tried in a second order.
         elect_labels: Agents report the labels that elect all pods of a namespace.
         stable_pauses: Every cycle evaluates the pods whose reservation is paused.
+        size_limits: Nodes, requests and single decisions have size limits.
         whole_queue: Every cycle considers all waiting pods and all clusters, in queue order.
             Reservations and the reasons for waiting are reviewed a few at a time.
         shared_constraints: Frames and the state hold equal large constraints only once.
@@ -58,6 +59,7 @@ class SchemaFeatures(NamedTuple):
     second_gang_order: Annotated[bool, 9]
     elect_labels: Annotated[bool, 9]
     stable_pauses: Annotated[bool, 11]
+    size_limits: Annotated[bool, 12]
     whole_queue: Annotated[bool, 12]
     shared_constraints: Annotated[bool, 12]
     shared_reasons: Annotated[bool, 12]

@@ -23,6 +23,7 @@ from mcs.events.observations import (
     ProxyObserved,
     VirtualNodeObserved,
 )
+from mcs.events.shortening import measure_encoded_size
 from mcs.kubernetes.cluster_labels import needs_cluster_labels
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Node, Pod, Raw
@@ -76,8 +77,6 @@ MAX_PROBLEM_LENGTH: Final = 200
 _MAX_WORKLOAD_LENGTH: Final = 63 + 1 + 253
 MAX_USER_LENGTH: Final = 256
 """The maximum length of a user name, which comes from a certificate or an identity provider."""
-
-_encoder: Final = msgspec.json.Encoder()
 
 
 def observe_node(node: Node, keys: Keys) -> NodeObserved | None:
@@ -247,11 +246,6 @@ def _find_pinned_cluster(pod: Pod, keys: Keys) -> str:
     return annotations.get(keys.clustername_annotation, "").strip()
 
 
-def measure_encoded_size(value: object) -> int:
-    """Return the number of bytes that a value occupies in the event log."""
-    return len(_encoder.encode(value))
-
-
 def check_observation_size(observation: object) -> str:
     """Return an error message if a pod's observation is too large for the event log, or else ""."""
     size = measure_encoded_size(observation)
@@ -344,7 +338,7 @@ def _select_reported_annotations(pod: Pod, keys: Keys) -> dict[str, str]:
     for key, value in annotations.items():
         if key not in written or is_platform_key(key):
             continue
-        if size + (added := len(_encoder.encode((key, value)))) <= MAX_OBSERVED_BYTES:
+        if size + (added := measure_encoded_size((key, value))) <= MAX_OBSERVED_BYTES:
             kept[key], size = value, size + added
     return kept
 

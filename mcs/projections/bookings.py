@@ -39,7 +39,10 @@ class Bookings:
         """Cancel the booking of one pod."""
         booked = self._booked[cluster][node]
         for name, amount in requests.items():
-            booked[name] -= amount
+            if left := booked.get(name, 0) - amount:
+                booked[name] = left
+            else:
+                booked.pop(name, None)
         booked[PODS] -= 1
         if not booked[PODS]:
             del self._booked[cluster][node]

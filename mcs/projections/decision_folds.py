@@ -29,6 +29,7 @@ from mcs.events.decisions import (
 from mcs.names import VIRTUAL_NODE_PREFIX
 from mcs.projections.backoff import NodePoolBackoffKey
 from mcs.projections.failed_gangs import record_gang_failure
+from mcs.projections.node_limits import limit_stored_nodes
 from mcs.projections.tables import ProjectionTables
 
 
@@ -146,6 +147,8 @@ def _activate(state: ProjectionTables, event: PolicyActivated) -> None:
     state.rules = event.rules
     state.outdated = state.is_schema_outdated(event.schema)
     state.schema = event.schema
+    if state.features.size_limits:
+        limit_stored_nodes(state.inventory)
     # After a rollback to an older scheduler, drop the parts of the state that the older version
     # does not track, so that both versions compute the same digest.
     if not state.features.delayed_delegates:

@@ -62,7 +62,7 @@ class Inventory:
         node = NodeState.from_observation(cluster, event, resync_sequence)
         self.nodes.setdefault(cluster, {})[event.name] = node
         self._nodes_digest.mark_changed((cluster, event.name))
-        self._ensure_usage(cluster).set_node_exists(event.name, exists=True)
+        self._ensure_usage(cluster).add_node(event.name, event.allocatable)
         self._bookings.recompute_node_overcommitment(cluster, event.name)
 
     def drop_node(self, cluster: str, name: str) -> None:
@@ -223,7 +223,7 @@ class Inventory:
             self.nodes[cluster] = {node.name: node for node in nodes}
             for node in nodes:
                 self._nodes_digest.mark_changed((cluster, node.name))
-                self._ensure_usage(cluster).set_node_exists(node.name, exists=True)
+                self._ensure_usage(cluster).add_node(node.name, node.allocatable)
         for cluster, pods in dump.pods.items():
             self.pods.rows.setdefault(cluster, {})
             for resync, event in convert_pods_dump_to_events(pods):

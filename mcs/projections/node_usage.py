@@ -3,6 +3,9 @@
 A row belongs to a node name, even before the node itself is observed. It is reused once the node
 and all of its pods and bookings are gone. No decision may depend on which row a node has.
 
+A pod can request any number of invented resources. Only a limited number of resources that nodes
+offer therefore get a column. The usage of all others is kept in a dictionary for each affected row.
+
 Readers such as `mcs.decisions.capacity` use a list of changed rows to process only the changes
 since their last read.
 """
@@ -16,11 +19,12 @@ import numpy as np
 import numpy.typing as npt
 
 from mcs.projections.hashing import HashArray, hash_texts
-from mcs.quantities import PODS, Resources
+from mcs.quantities import CPU, MEMORY, PODS, Resources
 
 Column = npt.NDArray[np.int64]
 Rows = npt.NDArray[np.intp]
 
+MAX_COLUMNS: Final = 32
 _INITIAL_ROWS: Final = 8
 _MIN_CHANGES: Final = 4096
 """The least number of changes that are retained, in addition to one for each row."""
@@ -82,7 +86,8 @@ class NodeUsageTable:
         rows: The row of each node, by name.
         names: The node name of each row.
         places: The `NodeNumberRegistry` number of each row's node.
-        used: One column of amounts for each resource.
+        used: One column of amounts for each common resource.
+        rare: The amounts of the resources without a column, by row. No amount is 0.
         changes: The rows that changed recently, oldest first.
         since: The number of earlier changes that were dropped from `changes`.
     """
@@ -94,6 +99,7 @@ class NodeUsageTable:
         self.places: list[int] = []
         self._registry = places
         self.used: dict[str, Column] = {}
+        self.rare: dict[int, Resources] = {}
         self.changes: list[int] = []
         self.since = 0
         # Each node has one row in this table. For each row, this list holds the number of pods and
@@ -106,7 +112,8 @@ class NodeUsageTable:
         self._views: dict[str, memoryview] = {}
         self._capacity = 0
         self._max_changes = 2 * _MIN_CHANGES
-        self._add_column(PODS)
+        for name in PODS, CPU, MEMORY:
+            self._add_column(name)
 
     @property
     def change_count(self) -> int:
@@ -128,6 +135,13 @@ class NodeUsageTable:
         row = self.rows.get(name)
         return self.places[row] if row is not None else -1
 
+    def add_node(self, name: str, allocatable: Resources) -> None:
+        """Record that a node exists, and add columns for the resources that it offers."""
+        self.set_node_exists(name, exists=True)
+        for resource in allocatable:
+            if resource not in self.used and allocatable[resource] and len(self.used) < MAX_COLUMNS:
+                self._add_column(resource)
+
     def set_node_exists(self, name: str, *, exists: bool) -> None:
         """Record whether a node exists."""
         row = self.ensure_row(name)
@@ -148,7 +162,7 @@ class NodeUsageTable:
             try:
                 views[name][row] += sign * amount
             except (KeyError, ValueError):
-                # A KeyError means that the table has no array for this resource yet. A ValueError
+                # A KeyError means that the table has no column for this resource. A ValueError
                 # means that the sum does not fit in 64 bits. `_add_wrapping` handles both cases.
                 self._add_wrapping(name, row, sign * amount)
         self.changes.append(row)
@@ -172,9 +186,25 @@ class NodeUsageTable:
         for row, count in zip(values.tolist(), counts.tolist(), strict=True):
             self._counts[row] += count
             self.mark_changed(row)
-        for name in dict.fromkeys([PODS, *(name for each in distinct_requests for name in each)]):
+        names = {PODS}.union(*distinct_requests)
+        for name in names & self.used.keys():
             amounts = [wrap_int64(each.get(name, 0) + (name == PODS)) for each in distinct_requests]
-            np.add.at(self._ensure_column(name), rows, np.array(amounts, np.int64)[request_indexes])
+            np.add.at(self.used[name], rows, np.array(amounts, np.int64)[request_indexes])
+        if names <= self.used.keys():
+            return
+        rare = [[name for name in each if name not in self.used] for each in distinct_requests]
+        for row, index in zip(rows.tolist(), request_indexes.tolist(), strict=True):
+            for name in rare[index]:
+                self._add_wrapping(name, row, distinct_requests[index][name])
+
+    def read_column(self, resource: str) -> Column:
+        """Return the amount of any resource that is in use in each row. Do not change it."""
+        column = self.used.get(resource)
+        if column is None:
+            column = np.zeros(self._capacity, np.int64)
+            for row, amounts in self.rare.items():
+                column[row] = amounts.get(resource, 0)
+        return column
 
     def get_used(self, name: str) -> Resources:
         """Return the resources in use on a node, including the number of pods as `pods`.
@@ -184,7 +214,8 @@ class NodeUsageTable:
         row = self.rows.get(name)
         if row is None:
             return {}
-        return {name: view[row] for name, view in self._views.items() if view[row]}
+        used = {name: view[row] for name, view in self._views.items() if view[row]}
+        return used | self.rare[row] if row in self.rare else used
 
     def compute_shortfall(self, node: str, booked: Resources, allocatable: Resources) -> Resources:
         """Return how far a node's usage exceeds its capacity, capped at the booked amounts.
@@ -195,7 +226,10 @@ class NodeUsageTable:
         row, views = self.rows.get(node), self._views
         if row is not None:
             for name in booked:
-                over = views[name][row] - allocatable.get(name, 0)
+                try:
+                    over = views[name][row] - allocatable.get(name, 0)
+                except KeyError:
+                    over = self.rare.get(row, {}).get(name, 0) - allocatable.get(name, 0)
                 if over > 0 and (name != PODS or PODS in allocatable):
                     shortfall[name] = min(booked[name], over)
         return shortfall
@@ -207,8 +241,14 @@ class NodeUsageTable:
             self._trim()
 
     def _add_wrapping(self, name: str, row: int, amount: int) -> None:
-        column = self._ensure_column(name)
-        column[row] = wrap_int64(int(column[row]) + amount)
+        if name in self._views:
+            self._views[name][row] = wrap_int64(self._views[name][row] + amount)
+            return
+        amounts = self.rare.setdefault(row, {})
+        if total := wrap_int64(amounts.pop(name, 0) + amount):
+            amounts[name] = total
+        elif not amounts:
+            del self.rare[row]
 
     def _trim(self) -> None:
         keep = self._max_changes // 2
@@ -238,13 +278,11 @@ class NodeUsageTable:
                 self._views[resource] = self.used[resource].data
         return row
 
-    def _ensure_column(self, name: str) -> Column:
-        if name not in self.used:
-            self._add_column(name)
-        return self.used[name]
-
     def _add_column(self, name: str) -> None:
-        self.used[name] = np.zeros(self._capacity, np.int64)
+        self.used[name] = self.read_column(name)
+        for row, amounts in list(self.rare.items()):
+            if amounts.pop(name, 0) and not amounts:
+                del self.rare[row]
         self._views[name] = self.used[name].data
 
 

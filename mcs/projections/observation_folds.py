@@ -41,12 +41,14 @@ from mcs.events.observations import (
     Ticked,
     VirtualNodeObserved,
 )
+from mcs.events.shortening import MAX_RESOURCES
 from mcs.names import split_placement_id
 from mcs.projections.backoff import NodePoolBackoffKey, TargetBackoffKey
 from mcs.projections.failed_attempts import record_failed_attempt
 from mcs.projections.failed_gangs import inherit_gang_failures
 from mcs.projections.group_runs import choose_run, join_run
 from mcs.projections.ledger import DelegateEvent
+from mcs.projections.node_limits import limit_node_report, limit_pod_requests
 from mcs.projections.placement import ENDED, Placement
 from mcs.projections.prospective_nodes import is_prospective_node
 from mcs.projections.tables import ProjectionTables
@@ -61,9 +63,10 @@ def _fold_node(
     # Kubernetes allows no such names, and the scheduler would mistake them for "no node" or for a
     # node that an autoscaler can add.
     is_ambiguous = not event.name or is_prospective_node(event.name)
-    if is_ambiguous and state.features.checked_node_names:
+    node = limit_node_report(event) if state.features.size_limits else event
+    if node is None or (is_ambiguous and state.features.checked_node_names):
         return "invalid node name"
-    state.inventory.observe_node(frame.cluster, event, resync)
+    state.inventory.observe_node(frame.cluster, node, resync)
     return None
 
 
@@ -75,9 +78,13 @@ def _fold_node_gone(
 
 def _fold_pool(
     state: ProjectionTables, frame: ObservationFrame, resync: int, event: NodePoolObserved
-) -> None:
+) -> str | None:
+    pool = limit_node_report(event) if state.features.size_limits else event
+    if pool is None:
+        return "invalid node pool name"
     if state.features.autoscaling:
-        state.inventory.prospects.observe(frame.cluster, event, resync)
+        state.inventory.prospects.observe(frame.cluster, pool, resync)
+    return None
 
 
 def _fold_pool_gone(
@@ -200,6 +207,8 @@ def _observe_proxy(
     state: ProjectionTables, frame: ObservationFrame, resync: int, event: ProxyObserved
 ) -> None:
     """Add or update a proxy, and assign a new member of a pod group to a run of that group."""
+    if len(event.requests) > MAX_RESOURCES and state.features.size_limits:
+        event = limit_pod_requests(event)
     backlog, group, run = state.backlog, event.group, None
     if group and event.uid not in backlog.proxies and state.features.group_runs:
         name = (frame.cluster, event.namespace, group.name)

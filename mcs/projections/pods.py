@@ -7,7 +7,7 @@ hash for each pod. It is updated at the end of a cycle, for the rows that change
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import repeat
 from typing import Final
 
@@ -79,11 +79,15 @@ class UnmanagedPods:
             yield (uid, *pod)
 
     def sum_requests_by_node(
-        self, usage: NodeUsageTable, select: Callable[[Resources], bool] = lambda _: True
+        self,
+        usage: NodeUsageTable,
+        resources: Iterable[str],
+        select: Callable[[Resources], bool] = lambda _: True,
     ) -> dict[str, Column]:
         """Sum the requests of the selected pods on each node.
 
-        The result has a column for each resource, with the nodes in the same order as in `usage`.
+        The result has a column for each of the `resources` that any pod requests, with the nodes in
+        the same order as in `usage`.
         """
         by_uid = self.rows.get(usage.cluster, {})
         rows = np.fromiter(by_uid.values(), np.intp, len(by_uid))
@@ -93,7 +97,7 @@ class UnmanagedPods:
         requests = [self._request_table.requests[each] for each in numbers.tolist()]
         is_selected = np.array([select(each) for each in requests], np.bool_)
         sums: dict[str, Column] = {}
-        for name in {PODS, *(name for each in requests for name in each)}:
+        for name in {PODS}.union(*requests).intersection(resources):
             amounts = [wrap_int64(each.get(name, 0) + (name == PODS)) for each in requests]
             sums[name] = np.zeros(len(usage.names), np.int64)
             by_pod = (np.array(amounts, np.int64) * is_selected)[request_indexes]

@@ -44,7 +44,7 @@ class ResourceRequestTable:
         self._counts[index] -= 1
         if not self._counts[index]:
             del self._numbers[self.priorities[index], tuple(requests.items())]
-            self.priorities[index] = 0
+            self.requests[index], self.priorities[index] = {}, 0
             self._free.append(index)
         return requests
 

@@ -19,11 +19,12 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
+from mcs.agent.observer.report_limits import limit_offered_resources, shorten_report
 from mcs.errors import TooLarge, Unavailable, Uncertain
 from mcs.events import codec, subjects
 from mcs.events.downgrades import downgrade
 from mcs.events.frame_content import FrameContent
-from mcs.events.frames import SCHEMA, ObservationFrame, digest
+from mcs.events.frames import FRAME_BYTES, SCHEMA, ObservationFrame, digest
 from mcs.events.observations import Observation, ResyncStarted
 from mcs.ports import Clock
 from mcs.runtime.counters import COUNTERS
@@ -106,7 +107,7 @@ class ObservationPublisher:
                 if not starts:
                     self.offer(channel, ResyncStarted(reason="first use"))
                     self.on_open(channel)
-            self._enqueue(channel, event, first=starts)
+            self._enqueue(channel, limit_offered_resources(event), first=starts)
 
     def set_schema_version(self, schema: int) -> bool:
         """Set the schema version for later events, and return whether it changed."""
@@ -179,6 +180,10 @@ class ObservationPublisher:
         if tail is None or not tail.content.add(event):
             tail, size_before = _Batch(channel, FrameContent(self._schema)), 0
             tail.content.add(event)
+            if tail.content.size > FRAME_BYTES:
+                for shortened in shorten_report(event):
+                    self._enqueue(channel, shortened, first=first)
+                return
             self._queue.append(tail)
         self._queued_bytes += tail.content.size - size_before
         # Enforce the backlog limit only while appends fail, because a large resync can exceed the
@@ -234,7 +239,8 @@ class ObservationPublisher:
     def _split(self, batch: _Batch, error: TooLarge) -> None:
         """Requeue an oversized batch in smaller parts.
 
-        A single event that is too large is dropped, so that it does not block the others.
+        Every frame fits into the default message size of NATS, so only a server with a much lower
+        limit refuses a frame. A single event is then dropped, so that it does not block the others.
         """
         if len(batch.content.events) == 1:
             head = bytes(batch.content.events[0])[:120]

@@ -49,4 +49,6 @@ class NodeRequestTotals:
         used = self.used.setdefault(node, {})
         for name, amount in requests.items():
             used[name] = used.get(name, 0) + sign * amount
+            if not used[name]:
+                del used[name]
         self.pods[node] += sign

@@ -96,8 +96,9 @@ class DrainedCapacity:
         if cached is None or cached.change_count != usage.change_count:
             cached = self._cached[cluster] = _CachedCluster(usage.change_count, {}, {}, {})
             if inventory.pods.rows.get(cluster):
-                cached.permanent.update(inventory.pods.sum_requests_by_node(usage, _is_permanent))
-                cached.unmanaged.update(inventory.pods.sum_requests_by_node(usage))
+                pods, names = inventory.pods, self._columns.resources
+                cached.permanent.update(pods.sum_requests_by_node(usage, names, _is_permanent))
+                cached.unmanaged.update(pods.sum_requests_by_node(usage, names))
         return cached
 
 

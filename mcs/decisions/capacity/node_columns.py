@@ -16,14 +16,15 @@ from mcs.decisions.capacity.kernel import RANK_BITS, Matrix
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, NodeKindRegistry
 from mcs.decisions.capacity.node_fit import DEFAULT_PODS
 from mcs.events.constraints import Constraints, Toleration
-from mcs.projections.node_usage import Column, NodeUsageTable, Rows, wrap_int64
+from mcs.projections.node_usage import MAX_COLUMNS, Column, NodeUsageTable, Rows, wrap_int64
 from mcs.projections.nodes import NodeState, NodeTable
 from mcs.quantities import MAX_AMOUNT, PODS, Resources
 
 FIRST_RANK: Final = (1 << RANK_BITS) - 1
 """The rank of the first node name in a cluster, which also bounds the nodes per cluster."""
 _MIN_CHANGES: Final = 1 << 16
-"""The least capacity of the list of changes."""
+"""The least capacity of the list of changes, unless that would exceed `_MAX_CHANGED_AMOUNTS`."""
+_MAX_CHANGED_AMOUNTS: Final = 1 << 20
 UNKNOWN_RESOURCE: Final = "\0"
 """A resource name that no node has, which stands in for unknown resources."""
 _TOLERATES_ALL: Final = Constraints(tolerations=(Toleration(operator="Exists"),))
@@ -36,6 +37,8 @@ class CapacityColumns:
     recount.
 
     Attributes:
+        resources: The index of each resource in the arrays. Resources that only pods name have no
+            index. The indexes can change when a new list of changes starts.
         rows: The range of rows of each cluster.
         kind: The `NodeKindRegistry` number of each node.
         rank: The rank of each node's name in its cluster. The first name has the highest rank.
@@ -90,6 +93,7 @@ class CapacityColumns:
         # `position` counts the node changes of each cluster. `_added` stores the count at which the
         # cluster's resource totals were last computed, to detect outdated totals.
         self._added = np.full(len(clusters), -1)
+        self._may_have_unused_resources = False
         self._extend()
         self.refresh()
 
@@ -117,6 +121,8 @@ class CapacityColumns:
             self._extend(rows - len(self.nodes))
         if changed:
             self._read([(usage, *self._reload_nodes(number, usage)) for number, usage in changed])
+        if self._may_have_unused_resources:
+            self._drop_unused_resources()
 
     def book(self, cluster: str, node: str, requests: Resources, sign: int = 1) -> None:
         """Book a pod's requests on a node until `refresh`, or free them if `sign` is -1."""
@@ -132,7 +138,11 @@ class CapacityColumns:
         self.before[at] = self.free[:, row]
         for name, amount in requests.items():
             if amount:
-                cell = self.resources[name], row
+                try:
+                    cell = self.resources[name], row
+                except KeyError:
+                    # No node offers the resource, so its usage cannot change what fits.
+                    continue
                 self._free[cell] = wrap_int64(self._free[cell] - sign * amount)
         self._free[0, row] -= sign
         self.position[number] += 1
@@ -146,9 +156,13 @@ class CapacityColumns:
         number = self.numbers.get(cluster)
         if node is None or number is None:
             return self._inventory.get_used(cluster, node_name)
-        row = self.rows[number].start + self._inventory.usage[cluster].rows[node_name]
+        usage = self._inventory.usage[cluster]
+        row = self.rows[number].start + usage.rows[node_name]
         taken = (self.offered[:, row] - self.free[:, row]).tolist()
-        return {each: amount for each, amount in zip(self.resources, taken, strict=True) if amount}
+        used = {each: amount for each, amount in zip(self.resources, taken, strict=True) if amount}
+        if usage.rare and (rare := usage.rare.get(usage.rows[node_name])):
+            used |= {each: amount for each, amount in rare.items() if each not in self.resources}
+        return used
 
     def get_resource_indexes(self, names: Iterable[str]) -> list[int]:
         """Return the index of each resource in the arrays, even if no node has that resource."""
@@ -199,12 +213,17 @@ class CapacityColumns:
             begin, end = end, end + len(each)
             for name, column in usage.used.items():
                 used[self.resources[name], begin:end] = column[each]
+            if usage.rare:
+                for at, row in enumerate(each.tolist(), begin):
+                    for name in usage.rare.get(row, {}).keys() & self.resources.keys():
+                        used[self.resources[name], at] = usage.rare[row][name]
         free = self.offered[:, rows] - used
         differs = (free != self.free[:, rows]).any(0)
+        # The verdicts of older schemas also depend on the usage of resources without an index.
+        self.position[self.place[rows[differs] if self.names_unmet_requests else rows]] += 1
         rows = rows[differs]
         self._record_changes(rows)
         self.free[:, rows] = free[:, differs]
-        self.position[self.place[rows]] += 1
 
     def _observe(self, number: int, rows: list[int], nodes: list[NodeState | None]) -> None:
         """Store new or changed nodes of a cluster, and recompute the data that depends on them."""
@@ -217,6 +236,9 @@ class CapacityColumns:
         ]
         kind = np.array([self.kinds.get_kind_number(node) for node in nodes], np.int64)
         before = [self.nodes[begin + row] for row in rows]
+        # The search for unused resources reads all nodes, which is not worth it for a few arrays.
+        if len(self.resources) > MAX_COLUMNS:
+            self._may_have_unused_resources |= not _list_resources(before) <= _list_resources(nodes)
         for row, node in zip(rows, nodes, strict=True):
             self.nodes[begin + row] = node
         if (kind == self.kind[at]).all() and [*map(_get_name, before)] == [*map(_get_name, nodes)]:
@@ -234,10 +256,32 @@ class CapacityColumns:
 
     def _add_resources(self, names: Iterable[str]) -> None:
         """Extend the arrays for each resource name that they do not contain yet."""
+        known = len(self.resources)
         for name in names:
             if name not in self.resources:
                 self.resources[name] = len(self.resources)
-        if len(self.resources) > len(self.free):
+        if len(self.resources) == known:
+            return
+        self._extend()
+        # Pods on unchanged nodes may already use the new resources.
+        added = set(list(self.resources)[known:])
+        for cluster, rows in zip(self.clusters, self.rows, strict=True):
+            if usage := self._inventory.usage.get(cluster):
+                for name in added & set(usage.used).union(*usage.rare.values()):
+                    column = usage.read_column(name)[: rows.stop - rows.start]
+                    self.free[self.resources[name], rows] = -column
+
+    def _drop_unused_resources(self) -> None:
+        """Remove the arrays of the resources that no node offers anymore."""
+        self._may_have_unused_resources = False
+        needed = {PODS, UNKNOWN_RESOURCE}.union(
+            _list_resources(self.nodes), *(usage.used for usage in self._inventory.usage.values())
+        )
+        kept = [name for name in self.resources if name in needed]
+        if len(kept) < len(self.resources):
+            indexes = self.get_resource_indexes(kept)
+            self.offered, self.free = self.offered[indexes], self.free[indexes]
+            self.resources = {name: index for index, name in enumerate(kept)}
             self._extend()
 
     def _extend(self, rows: int = 0) -> None:
@@ -269,7 +313,7 @@ class CapacityColumns:
 
     def _restart(self) -> None:
         """Discard the recorded node changes, so that every counter of fitting pods must recount."""
-        count = max(_MIN_CHANGES, len(self.nodes))
+        count = max(min(_MIN_CHANGES, _MAX_CHANGED_AMOUNTS // len(self.resources)), len(self.nodes))
         self.changes, self.previous = np.zeros(count, np.int64), np.zeros(count, np.int64)
         self.before = np.zeros((count, len(self.resources)), np.int64)
         self._last = np.full(len(self.nodes), -1)
@@ -304,6 +348,10 @@ def get_allocatable(node: NodeState | None, resource: str) -> int:
     if node is None:
         return 0
     return node.allocatable.get(resource, DEFAULT_PODS if resource == PODS else 0)
+
+
+def _list_resources(nodes: Iterable[NodeState | None]) -> set[str]:
+    return {name for node in nodes if node for name in node.allocatable}
 
 
 def _get_name(node: NodeState | None) -> str:

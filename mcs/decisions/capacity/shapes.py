@@ -20,7 +20,7 @@ from mcs.decisions.capacity.kernel import (
 )
 from mcs.decisions.capacity.node_columns import CapacityColumns
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter
-from mcs.decisions.capacity.node_fit import MAX_REPLICAS
+from mcs.decisions.capacity.node_fit import MAX_REPLICAS, count_replicas
 from mcs.decisions.policies.sums import ReplicaScoreFormula
 from mcs.events.decisions import Excluded, Exclusion, Fits, Insufficient, Verdict
 from mcs.projections.node_usage import Column
@@ -243,6 +243,15 @@ class PodShapeCapacity:
         rows = self._columns.rows[cluster]
         keys = self._counter.compute_node_sort_keys(rows)
         is_lacking = keys < 0 if among is True else (keys < 0) & among
+        columns = self._columns
+        if not columns.names_unmet_requests and self.requests.keys() - columns.resources.keys():
+            # Older schemas can name an overused resource that no node offers, and that the arrays
+            # therefore lack.
+            return Counter(
+                count_replicas(self.requests, n, columns.get_used_resources(n.cluster, n.name))[1]
+                for n, lacks in zip(columns.nodes[rows], is_lacking.tolist(), strict=True)
+                if n and lacks
+            )
         counts = np.bincount(-1 - keys[is_lacking], minlength=len(self._requested)).tolist()
         return Counter({name: n for (name, _), n in zip(self._requested, counts, strict=True) if n})
 

@@ -31,6 +31,7 @@ from mcs.decisions.constraints.consent import get_source_access
 from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.decisions.constraints.topology import TopologyPlanner
 from mcs.decisions.cycle_budget import CycleBudget
+from mcs.decisions.decision_limits import shorten_verdicts
 from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
 from mcs.decisions.evaluation.refusals import exclude_too_small_clusters
@@ -449,6 +450,8 @@ class PlacementCycle:
             )
             if self._state.features.short_details:
                 verdicts = shorten_details(verdicts)
+            if self._state.features.size_limits:
+                verdicts = shorten_verdicts(verdicts)
             reasons = WaitingReasons(verdicts)
         changed = (
             proxies[uid]

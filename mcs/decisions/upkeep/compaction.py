@@ -26,6 +26,7 @@ from mcs.events.decisions import (
     ProxyReleased,
     TerminationCause,
 )
+from mcs.events.shortening import measure_encoded_size
 from mcs.names import is_virtual_node_name
 from mcs.projections.membership import ClusterMember
 from mcs.projections.placement import Placement
@@ -35,6 +36,8 @@ MAX_PLACEMENTS: Final = 500
 """The most placements that one cycle restates, which takes about 10 ms."""
 MAX_RELEASES: Final = 1000
 """The most releases that are repeated. Agents apply releases at once, so few are pending."""
+_MAX_RELEASE_BYTES: Final = 2048
+"""No real pod has a larger release, and a few huge ones would keep a compaction from starting."""
 _NS_PER_S: Final = 1_000_000_000
 
 
@@ -91,11 +94,14 @@ def _describe_cluster(member: ClusterMember) -> KnownCluster:
 def _list_pending_releases(state: State) -> list[ProxyReleased]:
     proxies = state.backlog.proxies
     uids = sorted(uid for uid, proxy in proxies.items() if proxy.released)
-    return [
+    releases = [
         build_release(proxies[uid], None, TerminationCause.PROXY_DELETED)
         for uid in uids
         if state.ledger.get_latest_placement(uid) is None
     ]
+    if not state.features.size_limits:
+        return releases
+    return [event for event in releases if measure_encoded_size(event) <= _MAX_RELEASE_BYTES]
 
 
 def _restate(placement: Placement) -> PlacementRestated:

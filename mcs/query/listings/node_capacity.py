@@ -275,12 +275,7 @@ class _NodeReader:
         return True
 
     def _build(self, usage: NodeUsageTable) -> ClusterNodes:
-        used = {
-            resource: usage.used[resource][self._rows]
-            if resource in usage.used
-            else np.zeros(len(self._rows), np.int64)
-            for resource in self._allocatable
-        }
+        used = {name: usage.read_column(name)[self._rows] for name in self._allocatable}
         return ClusterNodes(
             self._names,
             allocatable=self._allocatable,
