@@ -29,7 +29,7 @@ from mcs.testing.kubelet import Kubelet
 from mcs.testing.node_fit import GPU
 from mcs.testing.nodes import add_node
 from mcs.testing.webhook import build_proxy_mutator
-from simulator.plan import ClusterPlan
+from simulator.plan import REGION_LABEL, ZONE_LABEL, ClusterPlan
 from simulator.policy_cache import PolicyCache
 
 NAMESPACE: Final = "work"
@@ -49,8 +49,6 @@ CLAIM_NAME: Final = "data"
 HIGH_PRIORITY_CLASS: Final = "urgent"
 """The name of the PriorityClass of high-priority pods."""
 HIGH_PRIORITY: Final = 1000
-REGION_LABEL: Final = "topology.kubernetes.io/region"
-ZONE_LABEL: Final = "topology.kubernetes.io/zone"
 NEW_NODE_MILLI: Final = 1000
 NEW_NODE_RESOURCES: Final = {"cpu": f"{NEW_NODE_MILLI}m", "memory": "4Gi", "pods": "20"}
 """The allocatable resources of a node that an autoscaler adds."""

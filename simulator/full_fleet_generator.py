@@ -10,13 +10,11 @@ from typing import Final
 
 from msgspec.structs import asdict, replace
 
-from mcs.events.constraints import TopologyRule
-from mcs.events.frames import SCHEMA
-from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
-from mcs.testing.kubelet import PodStartFailure
-from simulator.clusters import REGION_LABEL, ZONE_LABEL
 from simulator.hidden_rules_generator import compute_fault_phase_s, draw_short_faults
 from simulator.plan import (
+    CLUSTER_NAME_LABEL,
+    REGION_LABEL,
+    ZONE_LABEL,
     BreakStarts,
     Burst,
     ClusterPlan,
@@ -26,6 +24,7 @@ from simulator.plan import (
     Gang,
     Operation,
     Plan,
+    ReplicaRule,
     Replicas,
     Upgrade,
 )
@@ -98,7 +97,7 @@ def _draw_clusters(random: Random) -> tuple[ClusterPlan, ...]:
     )
     is_older = random.random() < _OLDER_AGENT_RATE
     return (
-        replace(first, schema=_LAST_SCHEMA_WITHOUT_SHARED_REASONS if is_older else SCHEMA),
+        replace(first, schema=_LAST_SCHEMA_WITHOUT_SHARED_REASONS if is_older else 0),
         second,
         replace(third, roles=random.choice((third.roles, third.roles, ("source",)))),
     )
@@ -135,12 +134,12 @@ def _draw_replicas(random: Random, clusters: tuple[ClusterPlan, ...], name: str)
     burst, group_size = _draw_burst(random, clusters, name), random.choice((0, 0, 0, 0, 1, 2, 3))
     # A rule over the cluster's name would keep mcs from inferring a group.
     keys = (REGION_LABEL,) if group_size else (REGION_LABEL, ZONE_LABEL, CLUSTER_NAME_LABEL)
-    spread = TopologyRule(kind="spread", key=random.choice(keys), selector=name)
+    spread = ReplicaRule(kind="spread", key=random.choice(keys))
     rules = (
         *(spread, replace(spread, kind="anti-affinity")) * 2,
         replace(spread, kind="affinity"),
         replace(spread, max_skew=2),
-        replace(spread, weight=100),
+        replace(spread, preferred=True),
         None if group_size else replace(spread, key=CLUSTER_NAME_LABEL, min_domains=3),
     )
     return Replicas(
@@ -181,10 +180,10 @@ def _draw_stuck_replicas(random: Random, clusters: tuple[ClusterPlan, ...]) -> l
         count=random.randint(2, 3),
         milli=100,
         run_s=16.0,
-        rule=TopologyRule(kind="anti-affinity", key=CLUSTER_NAME_LABEL, selector="apart"),
+        rule=ReplicaRule(kind="anti-affinity", key=CLUSTER_NAME_LABEL),
     )
-    broken, trouble = random.choice(clusters[:2]).name, PodStartFailure.IMAGE.value
-    return [replicas, BreakStarts(at_s=_START_S - 1, cluster=broken, trouble=trouble, for_s=16.0)]
+    broken = random.choice(clusters[:2]).name
+    return [replicas, BreakStarts(at_s=_START_S - 1, cluster=broken, trouble="image", for_s=16.0)]
 
 
 def _draw_disruption(random: Random, clusters: tuple[ClusterPlan, ...]) -> Operation:

@@ -15,8 +15,6 @@ from typing import Any, Final
 
 import msgspec
 
-from mcs.events.constraints import TopologyRule
-from mcs.events.frames import SCHEMA
 from simulator.timings import ORDINARY, SHORT, Timings
 
 BAD_FRAME_KINDS: Final = 9
@@ -24,6 +22,10 @@ BAD_FRAME_KINDS: Final = 9
 
 FORGED_KINDS: Final = range(6, BAD_FRAME_KINDS)
 """The kinds of `BadFrame` that are forged from real frames in the log."""
+
+REGION_LABEL: Final = "topology.kubernetes.io/region"
+ZONE_LABEL: Final = "topology.kubernetes.io/zone"
+CLUSTER_NAME_LABEL: Final = "cluster.clusterset.k8s.io"
 
 NEVER_S: Final = 1e6
 """A time that no run reaches."""
@@ -60,7 +62,7 @@ class ClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
         reservable_percent: The share of the nodes that waiting pods may reserve.
         region: The region label of the nodes, or empty. Each node then also has its own zone.
         limits: The millicores of `cpu` and the number of `pods` that each other source may use.
-        schema: The newest event schema that the cluster's agents use, even after an upgrade.
+        schema: If not 0, an older event schema that the agents use even after an upgrade.
     """
 
     name: str
@@ -79,7 +81,7 @@ class ClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
     reservable_percent: int = 100
     region: str = ""
     limits: dict[str, int] = {}
-    schema: int = SCHEMA
+    schema: int = 0
 
 
 class Item(msgspec.Struct, frozen=True, kw_only=True, tag=str.lower):
@@ -143,17 +145,30 @@ class Burst(Item, frozen=True, kw_only=True):
     namespace: str = ""
 
 
+class ReplicaRule(msgspec.Struct, frozen=True, kw_only=True):
+    """A `spread`, `affinity` or `anti-affinity` rule over the topology key `key`.
+
+    The last three fields apply only to a spread constraint.
+    """
+
+    kind: str
+    key: str
+    preferred: bool = False
+    max_skew: int = 1
+    min_domains: int = 1
+
+
 class Replicas(Burst, frozen=True, kw_only=True):
     """A burst of pods that have a topology rule, or that belong to a LeaderWorkerSet, or both.
 
     Attributes:
-        rule: The rule among the pods. Its `selector` is the value of their label `app`.
+        rule: The rule among the pods.
         group_size: If not 0, the number of pods in each inferred group. Only the leader of each
             group has the rule.
         interval_s: The delay between the creation of two pods.
     """
 
-    rule: TopologyRule | None = None
+    rule: ReplicaRule | None = None
     group_size: int = 0
     interval_s: float = 0.0
 
@@ -596,7 +611,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         score: The scoring policy of the schedulers.
         reserve_after_s: The age at which a waiting pod may reserve nodes, or 0 for never.
         full_fleet: Whether the run checks the placement rules and the queue order (I14 and I15).
-        schema: The event schema of the schedulers, which selects their decision logic.
+        schema: If not 0, an older event schema whose decision logic the schedulers use.
     """
 
     seed: int
@@ -612,7 +627,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     score: str = "most-replicas"
     reserve_after_s: int = 0
     full_fleet: bool = False
-    schema: int = SCHEMA
+    schema: int = 0
 
     @property
     def extra_namespaces(self) -> list[str]:

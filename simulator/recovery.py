@@ -30,7 +30,7 @@ DECISION_DEADLINE_S: Final = 10.0
 It allows five seconds for the user's scheduling gate, plus a cycle, a resync and a retry.
 """
 
-REASON_DELAY_S: Final = 60.0
+REASON_DELAY_S: Final = 30.0
 """Additional time within which a waiting pod must show a reason that has changed.
 
 The scheduler reviews the reasons of a long queue periodically, and agents limit their writes.

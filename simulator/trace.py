@@ -64,7 +64,7 @@ def format_plan(result: RunResult) -> Iterator[StyledText]:
             nodes += f" in region {cluster_plan.region}"
         if cluster_plan.limits:
             nodes += f"; source limits {cluster_plan.limits}"
-        if cluster_plan.schema < plan.schema:
+        if cluster_plan.schema:
             nodes += f"; schema {cluster_plan.schema}"
         roles = " and ".join(cluster_plan.roles)
         yield build_text(

@@ -333,7 +333,7 @@ class World:
         clock: SkewedClock,
         draw_id: Callable[[], str],
     ) -> StartedProcess:
-        timings = self.plan.timings
+        timings, schema = self.plan.timings, self.plan.schema or SCHEMA
         policy = Policy(
             score=self.plan.score,
             reserve_after_s=self.plan.reserve_after_s,
@@ -368,7 +368,7 @@ class World:
             snapshots=snapshots,
             fork=InlineFork(),
             storage=log,
-            schema=self.plan.schema if name in self.upgraded else self.plan.schema - 1,
+            schema=schema if name in self.upgraded else schema - 1,
         )
         self.schedulers[name] = scheduler
 
@@ -388,7 +388,7 @@ class World:
     ) -> StartedProcess:
         cluster = self.clusters[name.split("-")[1]]
         schema = cluster.plan.schema if name in self.upgraded else self._initial_agent_schema
-        controllers = CONTROLLERS if schema == SCHEMA else create_older_controllers(schema)
+        controllers = create_older_controllers(schema) if schema else CONTROLLERS
         has_pool = cluster.plan.machines and cluster.plan.declares_pool
         agent = Agent(
             AgentSettings(

@@ -89,7 +89,7 @@ def test_full_fleet_plans_cover_every_topology_rule_with_and_without_an_inferred
     assert len({(each.rule.kind, each.group_size > 0) for each in replicas if each.rule}) == 6
     assert any(len(plan.extra_namespaces) > 30 for plan in plans)
     assert any(cluster.limits for plan in plans for cluster in plan.clusters)
-    assert any(cluster.schema < plan.schema for plan in plans for cluster in plan.clusters)
+    assert any(cluster.schema == 11 for plan in plans for cluster in plan.clusters)
 
 
 def test_generated_plans_have_valid_times_and_process_names():
