@@ -45,7 +45,7 @@ def limit_resources(amounts: Resources) -> Resources:
 
     The names also have a limit on their total length.
     """
-    if len(amounts) <= MAX_RESOURCES and sum(map(len, amounts)) <= _MAX_TOTAL_NAME_LENGTH:
+    if len(amounts) <= MAX_RESOURCES and len("".join(amounts)) <= _MAX_TOTAL_NAME_LENGTH:
         return amounts
     kept: Resources = {}
     left = _MAX_TOTAL_NAME_LENGTH
