@@ -20,9 +20,10 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from mcs.decisions.cycle_budget import CycleBudget
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.evaluator import Evaluator
+from mcs.decisions.older_rules.rotating_cycle import RotatingCycle
 from mcs.decisions.placement.local_bindings import record_local_bindings
-from mcs.decisions.placement.placement_cycle import PlacementOptions, place_pods
+from mcs.decisions.placement.placement_cycle import PlacementCycle
 from mcs.decisions.reservations.releases import release_finished_reservations
 from mcs.decisions.upkeep.compaction import advance_compaction
 from mcs.decisions.upkeep.delegate_updates import update_delegates
@@ -45,11 +46,8 @@ class CycleResult(NamedTuple):
     is_complete: bool
 
 
-def decide(state: State, options: PlacementOptions | None = None) -> CycleResult:
-    """Return all decisions that are due, up to the policy's size limit for one cycle.
-
-    Only simulations pass `options`.
-    """
+def decide(state: State) -> CycleResult:
+    """Return all decisions that are due, up to the policy's size limit for one cycle."""
     budget = CycleBudget(state.policy, limits_decisions=state.features.size_limits)
     for name in sorted(state.membership.members):
         event = _decide_cluster(state, state.membership.members[name])
@@ -60,10 +58,18 @@ def decide(state: State, options: PlacementOptions | None = None) -> CycleResult
         and update_delegates(state, budget)
         and record_local_bindings(state, budget)
         and release_finished_reservations(state, budget)
-        and place_pods(state, budget, options)
+        and create_placement_cycle(state, budget).run()
     )
     finished = finished and advance_compaction(state, budget)
     return CycleResult(budget.accepted_decisions, finished)
+
+
+def create_placement_cycle(
+    state: State, budget: CycleBudget, *, is_private: bool = False
+) -> PlacementCycle:
+    """Create the placement cycle of the active schema. For `is_private`, see `Evaluator`."""
+    create = PlacementCycle if state.features.whole_queue else RotatingCycle
+    return create(Evaluator(state, is_private=is_private), budget)
 
 
 def compute_cycle_decisions(state: State) -> tuple[Decision, ...]:
@@ -80,7 +86,7 @@ def warm_up_caches(state: State) -> None:
         or state.inventory.cache
         or not list_oversized_nodes(state.inventory)
     ):
-        ClusterSelector(state)
+        Evaluator(state)
 
 
 def _decide_cluster(

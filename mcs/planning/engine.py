@@ -19,7 +19,6 @@ import msgspec
 
 from mcs.decisions.cycle import decide
 from mcs.decisions.evaluation.reserved import get_tick_s
-from mcs.decisions.placement.placement_cycle import PlacementOptions
 from mcs.events import subjects
 from mcs.events.decisions import (
     Decision,
@@ -53,14 +52,6 @@ from mcs.runtime.timestamps import format_metav1_time
 
 UNLIMITED: Final = 1 << 40
 """Value for a limit or timeout of the policy that a simulation never reaches."""
-
-WORKLOAD_PLACEMENT: Final = PlacementOptions(max_classes=UNLIMITED, updates_reasons=False)
-"""The options for simulating a whole workload or a recording.
-
-A real cycle may skip some equivalence classes, because the next cycle follows within seconds. The
-next simulated cycle can be hours away, so a simulated cycle evaluates all classes. It does not
-update the reasons why pods wait, because that would take most of the simulation's time.
-"""
 
 ProgressCallback = Callable[[int], None]
 """Callback that receives the number of pods that have started since the previous call."""
@@ -132,7 +123,7 @@ def fold_simulated_observations(
         assert skip_reason is None, skip_reason
 
 
-def decide_until_stable(state: State, options: PlacementOptions | None = None) -> list[Decision]:
+def decide_until_stable(state: State) -> list[Decision]:
     """Run scheduling cycles until nothing is left to decide, and return the folded decisions."""
     decisions: list[Decision] = []
     # A simulated cluster has no scheduler of its own, so it cannot start a group member that is
@@ -142,7 +133,7 @@ def decide_until_stable(state: State, options: PlacementOptions | None = None) -
             state.backlog.proxies[uid].can_be_held = False
     stop_gathering(state.backlog)
     while True:
-        events, complete = decide(state, options)
+        events, complete = decide(state)
         state.cycle += 1
         fold_decisions(state, events, state.decided.sequence + 1)
         decisions += events
@@ -181,7 +172,6 @@ class SimulationEngine(ABC, Generic[Time]):
         ms_per_time_unit: The length of one unit of simulated time.
         reports_delegates: Whether the state is notified when a delegate starts and succeeds.
             Otherwise, a running pod exists in the state only as a booking.
-        placement_options: The options of each cycle, or None for those of the real scheduler.
         evicts_victims: Whether the victims of a preemption stop running.
         state: The scheduler's state, which the simulation modifies.
         now: The simulated time since the start.
@@ -191,7 +181,6 @@ class SimulationEngine(ABC, Generic[Time]):
 
     ms_per_time_unit: ClassVar[int]
     reports_delegates: ClassVar[bool] = True
-    placement_options: ClassVar[PlacementOptions | None] = None
     evicts_victims: ClassVar[bool] = True
 
     def __init__(
@@ -223,7 +212,7 @@ class SimulationEngine(ABC, Generic[Time]):
 
     def run_scheduler(self) -> Sequence[Decision]:
         """Run the scheduler on the current state, and return the folded decisions."""
-        return decide_until_stable(self.state, self.placement_options)
+        return decide_until_stable(self.state)
 
     def keeps_booked_node(self, event: PodPlaced) -> bool:
         """Return whether a pod starts on its booked node, whatever the target would choose."""
@@ -357,7 +346,7 @@ class SimulationEngine(ABC, Generic[Time]):
         """Return the scheduler's verdicts, by cluster, for each of these pods that is waiting."""
         proxies = self.state.backlog.proxies
         return {
-            uid: proxies[uid].deferred or {}
+            uid: self.state.backlog.get_recorded_verdicts(proxies[uid])
             for uid in uids
             if uid in proxies and uid not in self.running
         }

@@ -10,8 +10,9 @@ from mcs.events.constraints import Constraints
 from mcs.events.decisions import GroupVerdict, NodesReleased
 from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.objects.dependencies import select_dependencies_required_in_target
+from mcs.projections.class_reasons import ClassReasons
 from mcs.projections.digest import TableDigest
-from mcs.projections.equivalence import VerdictsByCluster
+from mcs.projections.equivalence import VerdictsByCluster, WaitingReasons
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Placement
 from mcs.projections.proxy import (
@@ -40,6 +41,7 @@ class ProxyTableDump(msgspec.Struct):
     users: dict[str, str] = {}
     workloads: dict[str, str] = {}
     constraints: dict[str, Constraints] = {}
+    class_reasons: dict[str, WaitingReasons] = {}
 
 
 class ProxyTable:
@@ -53,6 +55,7 @@ class ProxyTable:
         users: The user who created each proxy. No decision depends on it, so it is not hashed.
         workloads: The workload of each proxy that has one. It is not hashed either.
         queue: The proxies that wait for a placement.
+        class_reasons: The current reasons why the pods of each equivalence class wait.
         replicas: The proxies that topology rules relate to each other.
         leaving: The UIDs of proxies for which a withdrawal or a release may be due.
         changed: The UIDs of proxies that changed after their delegate was placed or last updated.
@@ -65,6 +68,7 @@ class ProxyTable:
         self.users: dict[str, str] = {}
         self.workloads: dict[str, str] = {}
         self.queue = SchedulingQueue(self.proxies)
+        self.class_reasons = ClassReasons()
         self.replicas = ReplicaIndex()
         self.leaving: dict[str, None] = {}
         self.changed: dict[str, None] = {}
@@ -79,6 +83,15 @@ class ProxyTable:
         matching = [p for p in self.proxies.values() if (p.source, p.namespace, p.name) == wanted]
         return sorted(matching, key=lambda proxy: proxy.uid)
 
+    def get_waiting_reasons(self, proxy: Proxy) -> WaitingReasons | None:
+        """Return the newest recorded reasons why a pod waits, or None if it was not deferred."""
+        return self.class_reasons.by_class.get(proxy.deferred_class) or proxy.waiting_reasons
+
+    def get_recorded_verdicts(self, proxy: Proxy) -> VerdictsByCluster:
+        """Return the newest recorded verdict of each cluster on a waiting pod."""
+        waiting = self.get_waiting_reasons(proxy)
+        return waiting.reasons if waiting is not None else {}
+
     # -- Observations ----------------------------------------------------------------------------
 
     def observe(
@@ -88,6 +101,7 @@ class ProxyTable:
         resync_sequence: int,
         *,
         can_be_held: bool = False,
+        shares_reasons: bool = False,
         share_constraints: bool = False,
     ) -> None:
         """Add or update a proxy from an agent's report, keeping earlier scheduling decisions."""
@@ -111,6 +125,7 @@ class ProxyTable:
             problem=event.problem,
             resync=resync_sequence,
             can_be_held=can_be_held,
+            shares_reasons=shares_reasons,
             local_node=event.local_node,
             awaits_node=event.awaits_node,
             uses_target_identity=event.uses_target_identity,
@@ -200,6 +215,7 @@ class ProxyTable:
         if proxy := self.proxies.get(uid):
             proxy.attempts += 1
             proxy.deferred = proxy.deferred_group = None
+            proxy.deferred_class = ""
         self.refresh_phase_and_indexes(uid)
 
     def pin_to_target(self, uid: str, target: str) -> None:
@@ -209,13 +225,31 @@ class ProxyTable:
             self.refresh_phase_and_indexes(uid)
 
     def record_waiting_reasons(
-        self, uid: str, reasons: VerdictsByCluster, group: GroupVerdict | None
+        self, uid: str, reasons: VerdictsByCluster, group: GroupVerdict | None, class_id: str = ""
     ) -> None:
-        """Record the reasons why a proxy waits."""
+        """Record the reasons why a proxy waits, and apply them to its class if one is given."""
         if proxy := self.proxies.get(uid):
             proxy.deferred = reasons
             proxy.deferred_group = group
+            proxy.deferred_class = sys.intern(class_id)
+            if class_id:
+                self.class_reasons.record(class_id, WaitingReasons(reasons, group))
             self.refresh_phase_and_indexes(uid)
+
+    def stop_sharing(self) -> None:
+        """Give each proxy its own reasons and constraints, as a scheduler before schema 12 does."""
+        for uid, proxy in list(self.proxies.items()):
+            if proxy.shares_reasons or proxy.deferred_class or proxy.constraints_digest:
+                self._constraints.release(proxy)
+                proxy.constraints_digest = ""
+                proxy.shares_reasons, proxy.deferred_class = False, ""
+                self.refresh_phase_and_indexes(uid)
+
+    def note_placement_change(self, uid: str) -> None:
+        """Record that a proxy's placement has changed, which can affect pods that wait."""
+        self.queue.changes.add(uid)
+        if uid in self.replicas.keys:
+            self.replicas.update(uid, self.proxies.get(uid))
 
     def pause_reservations(self, event: NodesReleased) -> None:
         """Keep a proxy from reserving nodes for a while, because its reservation has stalled."""
@@ -235,6 +269,7 @@ class ProxyTable:
         for uid, proxy in list(self.proxies.items()):
             if proxy.deferred is not None and proxy.can_be_held:
                 proxy.deferred = proxy.deferred_group = None
+                proxy.deferred_class = ""
                 self.refresh_phase_and_indexes(uid)
 
     def request_release(self, source: str, namespace: str, name: str) -> None:
@@ -294,6 +329,9 @@ class ProxyTable:
                     del self.workloads[uid]
             self._digest.mark_changed(uid)
             self.queue.update(uid)
+            class_id = proxy.deferred_class if proxy is not None else ""
+            if class_id or uid in self.class_reasons.class_by_uid:
+                self.class_reasons.assign(uid, class_id)
             if is_replica or uid in self.replicas.keys:
                 self.replicas.update(uid, proxy)
             if proxy is not None and proxy.may_need_cleanup:
@@ -318,6 +356,7 @@ class ProxyTable:
             constraints=dict(sorted(self._constraints.by_digest.items())),
             users=self.users,
             workloads=self.workloads,
+            class_reasons=self.class_reasons.by_class,
         )
 
     def restore(self, dump: ProxyTableDump, elapsed_ms: int) -> None:
@@ -326,13 +365,15 @@ class ProxyTable:
         self.users = dump.users
         self.workloads = dump.workloads
         self._constraints.restore(dump.constraints, dump.proxies)
+        for class_id, reasons in dump.class_reasons.items():
+            self.class_reasons.record(class_id, reasons)
         for proxy in dump.proxies:
             self.proxies[proxy.uid] = proxy
             self.refresh_phase_and_indexes(proxy.uid)
 
     def digest(self) -> str:
         """Return the digest of all proxies."""
-        return self._digest.compute(self.proxies.get)
+        return self._digest.compute(self.proxies.get) + self.class_reasons.digest()
 
     def _find_unlisted(self, source: str, resync: int) -> list[str]:
         """Return the UIDs of a source's proxies that the given full resync did not report."""
@@ -352,6 +393,7 @@ def _copy_scheduler_fields(previous: Proxy, proxy: Proxy) -> None:
     proxy.backoff = previous.backoff
     proxy.deferred = previous.deferred
     proxy.deferred_group = previous.deferred_group
+    proxy.deferred_class = previous.deferred_class
     proxy.group_run = previous.group_run
     proxy.settles_ms = previous.settles_ms
     proxy.gathers_until_ms = previous.gathers_until_ms

@@ -44,6 +44,7 @@ def fold_decisions(state: ProjectionTables, events: Iterable[Decision], sequence
             placed.clear()
             fold_decision(state, event, sequence)
     _fold_placements(state, placed, sequence)
+    state.last_cycle_ms = state.elapsed_ms if state.features.whole_queue else 0
 
 
 def _fold_placements(state: ProjectionTables, events: Sequence[PodPlaced], sequence: int) -> None:
@@ -77,7 +78,9 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
         case PolicyActivated():
             _activate(state, event)
         case PodDeferred():
-            state.backlog.record_waiting_reasons(event.uid, event.reasons, event.group)
+            state.backlog.record_waiting_reasons(
+                event.uid, event.reasons, event.group, event.equivalence_class
+            )
         case NodesReserved() | NodesReleased():
             _fold_node_reservation(state, event)
         case PlacementWithdrawn():
@@ -123,7 +126,7 @@ def _fold_node_reservation(state: ProjectionTables, event: NodesReserved | Nodes
         if event.stalls:
             state.backlog.pause_reservations(event)
     # A reservation changes where other waiting pods fit.
-    state.backlog.queue.version += 1
+    state.backlog.queue.changes.add(event.uid)
 
 
 def _withdraw(state: ProjectionTables, event: PlacementWithdrawn) -> None:
@@ -136,7 +139,7 @@ def _withdraw(state: ProjectionTables, event: PlacementWithdrawn) -> None:
     proxy, failure = state.backlog.proxies.get(event.uid), event.gang_failure
     if proxy is not None and failure is not None and failure.evicts:
         record_gang_failure(state, proxy, event.target, failure.problem)
-    state.backlog.queue.note_placement_change(event.uid)
+    state.backlog.note_placement_change(event.uid)
     if event.node:
         state.backlog.pin_to_target(event.uid, event.node.removeprefix(VIRTUAL_NODE_PREFIX))
     state.backlog.refresh_phase_and_indexes(event.uid, changed=False)
@@ -156,3 +159,5 @@ def _activate(state: ProjectionTables, event: PolicyActivated) -> None:
         state.ledger.clear_creation_errors()
     if not state.features.autoscaling:
         state.inventory.prospects.remove_cluster("")
+    if not state.features.shared_reasons:
+        state.backlog.stop_sharing()

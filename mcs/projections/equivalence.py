@@ -10,9 +10,13 @@ pods therefore cost nothing while nothing changes.
 
 from __future__ import annotations
 
+import hashlib
+from collections.abc import Iterable
+from functools import cached_property
 from itertools import chain
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+import msgspec
 from sortedcontainers import SortedList
 
 from mcs.events.constraints import Constraints, Dependency
@@ -50,6 +54,8 @@ class EquivalenceKey(NamedTuple):
         awaits_node: Whether the autoscaler of their source is adding nodes for them.
         uses_target_identity: Whether they decline a ServiceAccount that their source lends.
         deadline_s: Their `Proxy.deadline_s`, rounded up so that similar pods share a class.
+        shares_reasons: Whether one deferral can update the reasons of all of them.
+        skipped: The clusters that one stage of the search leaves out. Only variants have any.
     """
 
     source: str
@@ -67,14 +73,8 @@ class EquivalenceKey(NamedTuple):
     conflict: str = ""
     uses_target_identity: bool = False
     deadline_s: int = 0
-
-    @property
-    def key_without_group_name(self) -> EquivalenceKey:
-        """A copy of this key with an empty pod group name.
-
-        The group name does not affect whether a pod fits in a cluster.
-        """
-        return self._replace(group="")
+    shares_reasons: bool = False
+    skipped: frozenset[str] = frozenset()
 
 
 def round_up_deadline(deadline_s: int) -> int:
@@ -106,11 +106,46 @@ class EquivalenceClass:
         self.key = key
         self.requests = requests
         self.constraints = constraints
+        self._original: EquivalenceClass | None = None
         self.orders: SortedList[QueueOrder] = SortedList()
         self._by_reasons: dict[object, _SameReasons] = {}
         # The waiting pods for which the scheduler has not yet recorded why they wait. The
         # dictionary maps each pod's UID to its sort key in the queue.
         self._without_reasons: dict[str, QueueOrder] = {}
+
+    @cached_property
+    def id(self) -> str:
+        """The ID by which deferrals name this class, or "" if its pods do not share reasons."""
+        if not self.key.shares_reasons:
+            return ""
+        # The ID is stored in the log. Empty fields are left out, so that a field which a later
+        # version adds to the key does not change the IDs of existing classes.
+        fields = {name: value for name, value in self.key._asdict().items() if value}
+        encoded = msgspec.json.encode(fields, order="sorted")
+        return hashlib.blake2b(encoded, digest_size=12).hexdigest()
+
+    @property
+    def original(self) -> EquivalenceClass:
+        """The class of which this class is a variant, or else this class itself."""
+        return self._original or self
+
+    def create_variant(self, **key_fields: Any) -> EquivalenceClass:
+        """Return a class without pods that has other values for some fields of the key."""
+        variant = EquivalenceClass(self.key._replace(**key_fields), self.requests, self.constraints)
+        variant._original = self.original
+        return variant
+
+    def reshape(self, requests: Resources, constraints: Constraints) -> EquivalenceClass:
+        """Return a variant with other requests and constraints."""
+        variant = self.create_variant(
+            shape=msgspec.json.encode((requests, constraints), order="sorted")
+        )
+        variant.requests, variant.constraints = requests, constraints
+        return variant
+
+    def skip_clusters(self, clusters: Iterable[str]) -> EquivalenceClass:
+        """Return a variant that is not placed in the given clusters."""
+        return self.create_variant(skipped=self.key.skipped.union(clusters))
 
     def add(self, sort_key: QueueOrder, reasons: WaitingReasons | None) -> WaitingReasons | None:
         """Add a waiting pod, given its queue sort key and the last recorded reasons why it waits.
@@ -147,6 +182,14 @@ class EquivalenceClass:
     def has_pods_without_reasons(self) -> bool:
         """Whether any pod of the class has not been deferred yet."""
         return bool(self._without_reasons)
+
+    def list_pods_without_reasons(self) -> list[str]:
+        """Return the UIDs of the pods that have not been deferred yet, in queue order."""
+        return [order[2] for order in sorted(self._without_reasons.values())]
+
+    def list_distinct_reasons(self) -> list[WaitingReasons]:
+        """Return the different reasons that the pods' own deferrals have recorded."""
+        return [each.reasons for each in self._by_reasons.values()]
 
     def list_pods_with_stale_reasons(self, reasons: WaitingReasons) -> list[str]:
         """Return the UIDs of the pods whose recorded reasons for waiting differ from `reasons`.

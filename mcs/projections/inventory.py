@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from mcs.events.observations import NodeObserved, PodsObserved
 from mcs.names import get_pool_of_prospective_node
 from mcs.projections.bookings import Bookings
+from mcs.projections.changes import ChangeLog
 from mcs.projections.digest import TableDigest
 from mcs.projections.inventory_dump import InventoryDump, convert_pods_dump_to_events, dump_pods
 from mcs.projections.node_usage import NodeNumberRegistry, NodeUsageTable
@@ -30,6 +31,7 @@ class Inventory:
     Attributes:
         nodes: The real nodes, by cluster and name.
         placed: The allocations of delegates and bookings, by placement id.
+        placed_changes: The ids of the entries of `placed` that have changed.
         usage: The usage of the nodes, by cluster.
         pods: The pods that mcs does not manage.
         prospects: The nodes that autoscalers can still add.
@@ -40,6 +42,7 @@ class Inventory:
     def __init__(self) -> None:
         self.nodes: dict[str, dict[str, NodeState]] = {}
         self.placed: dict[str, NodeAllocation] = {}
+        self.placed_changes: ChangeLog[str] = ChangeLog()
         self.usage: dict[str, NodeUsageTable] = {}
         self.cache: object | None = None
         self._registry = NodeNumberRegistry()
@@ -132,6 +135,7 @@ class Inventory:
                 return
             self.free_allocation(placement_id)
         self._placed_digest.mark_changed(placement_id)
+        self.placed_changes.add(placement_id)
         self.placed[placement_id] = charge
         usage = self._ensure_usage(cluster)
         usage.add(usage.ensure_row(node), requests)
@@ -145,6 +149,7 @@ class Inventory:
         if charge is None:
             return
         self._placed_digest.mark_changed(key)
+        self.placed_changes.add(key)
         usage = self._ensure_usage(charge.cluster)
         usage.subtract(usage.ensure_row(charge.node), charge.requests)
         if charge.booking and not is_prospective_node(charge.node):

@@ -17,6 +17,7 @@ from mcs.events.object_values import (
 from mcs.events.observations import ObjectGone, ObjectObserved
 from mcs.kubernetes.objects.dependencies import CONSENT, PRIORITY_CLASS
 from mcs.projections.added_fields import mark_fields_always_hashed
+from mcs.projections.changes import ChangeCounters
 from mcs.projections.digest import TableDigest
 
 NAMESPACE: Final = "Namespace"
@@ -57,12 +58,14 @@ class ObjectsDump(msgspec.Struct):
 class ReferencedObjects:
     """The objects that delegates can refer to, by cluster and namespace.
 
-    `version` increases whenever an object is added, changed or removed.
+    `version` increases whenever an object is added, changed or removed. `changes` counts the same
+    changes for each namespace.
     """
 
     def __init__(self) -> None:
         self.clusters: dict[str, dict[str, NamespaceObjects]] = {}
         self.version = 0
+        self.changes = ChangeCounters()
         self._digest: TableDigest[tuple[str, str]] = TableDigest()
 
     def get(
@@ -123,6 +126,7 @@ class ReferencedObjects:
         previous = scope.objects.get(key)
         if previous is None or previous.value != event.value:
             scope.changed = sequence
+            self.changes.increment(event.namespace)
             self.version += 1
         scope.objects[key] = ReferencedObjectState(event.value, resync_sequence)
         self._digest.mark_changed((cluster, event.namespace))
@@ -149,6 +153,7 @@ class ReferencedObjects:
     def remove_cluster(self, cluster: str) -> None:
         """Remove all objects of a cluster."""
         for namespace in self.clusters.pop(cluster, {}):
+            self.changes.increment(namespace)
             self._digest.mark_changed((cluster, namespace))
         self.version += 1
 
@@ -171,6 +176,7 @@ class ReferencedObjects:
         """Record that objects were removed from a namespace, and drop the namespace if empty."""
         if not self.clusters[cluster][namespace].objects:
             del self.clusters[cluster][namespace]
+        self.changes.increment(namespace)
         self._digest.mark_changed((cluster, namespace))
         self.version += 1
 

@@ -213,9 +213,16 @@ def _observe_proxy(
     if group and event.uid not in backlog.proxies and state.features.group_runs:
         name = (frame.cluster, event.namespace, group.name)
         run = choose_run(backlog.queue.runs.get(name, {}), group)
-    can_be_held = get_features(min(frame.schema, state.schema)).ungated_pods
+    features = get_features(min(frame.schema, state.schema))
     shares = state.features.shared_constraints
-    backlog.observe(frame.cluster, event, resync, can_be_held=can_be_held, share_constraints=shares)
+    backlog.observe(
+        frame.cluster,
+        event,
+        resync,
+        can_be_held=features.ungated_pods,
+        shares_reasons=features.shared_reasons,
+        share_constraints=shares,
+    )
     if run is not None:
         inherit_gang_failures(state, backlog.proxies[event.uid])
         join_run(backlog, backlog.proxies[event.uid], run)
@@ -236,7 +243,7 @@ def _fold_delegate(
         state.rests.end(TargetBackoffKey(target, known.source, known.namespace))
     placement = state.ledger.apply(event, elapsed_ms=state.elapsed_ms)
     assert placement is not None
-    state.backlog.queue.note_placement_change(placement.uid)
+    state.backlog.note_placement_change(placement.uid)
     match event:
         case DelegateDelayed():
             state.back_off(TargetBackoffKey(target, known.source, known.namespace), event.message)

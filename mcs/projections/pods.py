@@ -78,6 +78,31 @@ class UnmanagedPods:
             assert pod is not None, "a listed pod must have a row"
             yield (uid, *pod)
 
+    def list_on_node(self, node_number: int) -> Iterator[tuple[int, str, Resources]]:
+        """Yield the priority, UID and requests of each pod on a node."""
+        table = self._request_table
+        for row in np.flatnonzero(self._node_column == node_number).tolist():
+            number = self._request_column[row]
+            yield table.priorities[number], self._uids[row], table.requests[number]
+
+    def select_on_nodes(
+        self, node_numbers: list[int]
+    ) -> tuple[Rows, Rows, list[tuple[int, Resources]]]:
+        """Describe the pods on some nodes as columns.
+
+        Returns:
+            For each pod, the index of its node in `node_numbers`, and its index in the third
+            value. That value lists the distinct pairs of priority and requests.
+        """
+        # The additional last entry belongs to the node number -1 of unused rows.
+        indexes = np.full(len(self._registry.rows) + 1, -1)
+        indexes[node_numbers] = np.arange(len(node_numbers))
+        rows = np.flatnonzero((indexes >= 0).take(self._node_column))
+        numbers, kinds = _find_distinct(self._request_column[rows])
+        table = self._request_table
+        distinct = [(table.priorities[each], table.requests[each]) for each in numbers.tolist()]
+        return indexes[self._node_column[rows]], kinds, distinct
+
     def sum_requests_by_node(
         self,
         usage: NodeUsageTable,

@@ -177,6 +177,9 @@ class Proxy(msgspec.Struct, gc=False):
         reserves_from_s: The Unix time before which it may not reserve nodes again after a stall.
         paused_nodes: The nodes that it released after that stall.
         paused_until_s: The Unix time until which no pod behind it may reserve those nodes.
+        shares_reasons: Whether the source's agent applies a deferral to a whole equivalence class.
+        deferred_class: The equivalence class that its last deferral names, if any. That class can
+            have newer reasons than `deferred` (see `ProxyTable.get_waiting_reasons`).
     """
 
     uid: str
@@ -218,6 +221,8 @@ class Proxy(msgspec.Struct, gc=False):
     reserves_from_s: int = 0
     paused_nodes: tuple[tuple[str, str], ...] = ()
     paused_until_s: int = 0
+    shares_reasons: bool = False
+    deferred_class: str = ""
 
     @property
     def ended(self) -> bool:
@@ -305,7 +310,7 @@ class Proxy(msgspec.Struct, gc=False):
 
     @property
     def waiting_reasons(self) -> WaitingReasons | None:
-        """The last recorded reasons why the pod waits, if any."""
+        """The reasons in the pod's own last deferral, if it has one."""
         if self.deferred is None:
             return None
         return WaitingReasons(self.deferred, self.deferred_group)

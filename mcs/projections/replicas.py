@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from mcs.projections.changes import ChangeCounters
 from mcs.projections.proxy import Proxy
 
 ReplicaSetKey = tuple[str, str, str]
@@ -16,21 +17,25 @@ class ReplicaIndex:
     Attributes:
         uids: The UIDs of the replicas, for each selector.
         keys: The selectors of each proxy that has any, by UID.
+        changes: The number of changes to the replicas, by selector.
     """
 
     def __init__(self) -> None:
         self.uids: dict[ReplicaSetKey, set[str]] = {}
         self.keys: dict[str, set[ReplicaSetKey]] = {}
+        self.changes = ChangeCounters()
 
     def update(self, uid: str, proxy: Proxy | None) -> None:
         """Update the index after a proxy was added, changed or removed."""
         for key in self.keys.pop(uid, ()):
+            self.changes.increment(key[2])
             self.uids[key].remove(uid)
             if not self.uids[key]:
                 del self.uids[key]
         if proxy is not None and (keys := list_replica_set_keys(proxy)):
             self.keys[uid] = keys
             for key in keys:
+                self.changes.increment(key[2])
                 self.uids.setdefault(key, set()).add(uid)
 
 

@@ -6,11 +6,13 @@ Pods are ordered by descending priority, then by creation timestamp, then by UID
 from __future__ import annotations
 
 import heapq
+from collections import Counter
 from collections.abc import Mapping
 
 import msgspec
 from sortedcontainers import SortedList
 
+from mcs.projections.changes import ChangeLog
 from mcs.projections.equivalence import (
     EquivalenceClass,
     EquivalenceKey,
@@ -34,7 +36,8 @@ class SchedulingQueue:
         settling: The `Proxy.settles_ms` and the UID of each group member that has such a time.
         requeued: The UIDs of the group members that wait again after a placement has failed.
         now_ms: The current log time, against which back-offs expire.
-        version: A counter that increases whenever a class or group may have changed.
+        namespaces: The number of classes in each source and namespace that has waiting proxies.
+        changes: The UIDs of the proxies that have changed, or whose placement has changed.
     """
 
     def __init__(self, proxies: Mapping[str, Proxy]) -> None:
@@ -44,7 +47,8 @@ class SchedulingQueue:
         self.settling: SortedList[tuple[int, str]] = SortedList()
         self.requeued: set[str] = set()
         self.now_ms = 0
-        self.version = 0
+        self.namespaces: Counter[tuple[str, str]] = Counter()
+        self.changes: ChangeLog[str] = ChangeLog()
         self._proxies = proxies
         self._queued: dict[str, tuple[EquivalenceClass, QueueOrder, WaitingReasons | None]] = {}
         self._group_by_uid: dict[str, tuple[GroupKey, int]] = {}
@@ -87,32 +91,38 @@ class SchedulingQueue:
         self._requeue(uid, proxy)
         self._regroup(uid, proxy)
 
-    def note_placement_change(self, uid: str) -> None:
-        """Record that a proxy's placement has changed, which can affect the rest of its group."""
-        if uid in self._group_by_uid:
-            self.version += 1
-
     def _requeue(self, uid: str, proxy: Proxy | None) -> None:
         """Move a proxy to its current equivalence class, or dequeue it if it does not wait."""
-        self.version += 1
+        self.changes.add(uid)
         queued = self._queued.pop(uid, None)
         if queued is not None:
             pods, order, reasons = queued
             if not pods.remove(order, reasons):
-                del self.classes[pods.key]
+                self._remove_class(pods)
         if proxy is not None and proxy.is_awaiting_placement:
             pods = self.compute_equivalence_class(proxy)
-            self.classes[pods.key] = pods
+            if not pods.orders:
+                self.classes[pods.key] = pods
+                self.namespaces[proxy.source, proxy.namespace] += 1
             for cluster, *_ in pods.key.blocked:
                 backoff = proxy.backoff[cluster]
                 if backoff.until_ms > self.now_ms and not backoff.is_permanent:
                     heapq.heappush(self._backoffs, (backoff.until_ms, uid))
-            reasons = pods.add(proxy.queue_sort_key, proxy.waiting_reasons)
+            # A pod that has changed its class needs a new deferral, which names the new class.
+            is_deferred = proxy.deferred is not None and proxy.deferred_class == pods.id
+            reasons = pods.add(proxy.queue_sort_key, proxy.waiting_reasons if is_deferred else None)
             if reasons is not None:
                 # Pods that wait for the same reasons share one object that holds those reasons,
                 # which saves memory when many pods wait.
                 proxy.deferred = reasons.reasons
             self._queued[uid] = (pods, proxy.queue_sort_key, reasons)
+
+    def _remove_class(self, pods: EquivalenceClass) -> None:
+        namespace = pods.key.source, pods.key.namespace
+        del self.classes[pods.key]
+        self.namespaces[namespace] -= 1
+        if not self.namespaces[namespace]:
+            del self.namespaces[namespace]
 
     def _regroup(self, uid: str, proxy: Proxy | None) -> None:
         """Add a proxy to its pod group, update it there, or remove it from the group."""
@@ -170,6 +180,7 @@ class SchedulingQueue:
             needs=proxy.needs,
             missing=proxy.missing,
             tried=tuple(cluster for _, cluster in sorted(tried)) if tried else (),
+            shares_reasons=proxy.shares_reasons,
             awaits_node=proxy.awaits_node,
             uses_target_identity=proxy.uses_target_identity,
             deadline_s=round_up_deadline(proxy.deadline_s) if proxy.deadline_s else 0,

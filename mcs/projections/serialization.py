@@ -42,6 +42,7 @@ _PLAIN_FIELDS: Final = (
     *("skipped", "observed", "decided", "tip", "foreign", "lasts", "rests", "outdated"),
     "failed_gangs",
     "node_reservations",
+    "last_cycle_ms",
 )
 """The attributes of `State` that are serialized without conversion."""
 
@@ -75,6 +76,7 @@ class _StateDump(msgspec.Struct, kw_only=True):
     outdated: bool = False
     failed_gangs: dict[str, dict[str, Backoff]] = {}
     node_reservations: dict[str, NodesReserved] = {}
+    last_cycle_ms: int = 0
     history: list[WorkloadPastRuns] = []
 
 

@@ -284,6 +284,7 @@ class State(ProjectionTables):
             *([self.outdated] if self.outdated else ()),
             *([omit(self.failed_gangs)] if self.failed_gangs else ()),
             *([self.node_reservations] if self.node_reservations else ()),
+            *([self.last_cycle_ms] if self.last_cycle_ms else ()),
         )
         return combine_digests(
             self.membership.digest(),

@@ -29,6 +29,7 @@ class ProjectionTables:
         claim: The id of the active scheduler's claim.
         now_ns: The time of the last observation, rounded down to milliseconds.
         elapsed_ms: The current log time.
+        last_cycle_ms: The log time of the last cycle, from which periodic reviews continue.
         observed: The last sequence of OBSERVATIONS, and the running digest of that stream.
         decided: The last message of DECISIONS.
     """
@@ -51,6 +52,7 @@ class ProjectionTables:
         self.claim = ""
         self.now_ns = 0
         self.elapsed_ms = 0
+        self.last_cycle_ms = 0
         self.compaction = CompactionProgress()
         self.observed = LogPosition()
         self.decided = LogPosition()

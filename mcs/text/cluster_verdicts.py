@@ -13,9 +13,9 @@ import msgspec
 
 from mcs.accelerators import list_accelerators
 from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
-from mcs.decisions.constraints.topology import TopologyPlanner
+from mcs.decisions.cycle import create_placement_cycle
 from mcs.decisions.cycle_budget import CycleBudget
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.groups.gang_scheduling import (
     GangOutcome,
     list_active_placements,
@@ -102,15 +102,15 @@ def explain_verdicts_in_queue_order(
         # Evaluating a gang books nodes, which would distort the verdicts. Use a separate trial
         # cycle for the gang.
         trial, _ = _try_pods_ahead_of(state, first)
-        gang = place_group(state, trial.selection, trial.preemption, proxy.group_key)
+        gang = place_group(state, trial.evaluator, trial.placer.preemption, proxy.group_key)
     is_judged_with_gang = gang is not None and (uid in gang.places or not gang.fits)
     cycle, placed = _try_pods_ahead_of(state, first if is_judged_with_gang else proxy)
-    selection, placed_uids = cycle.selection, {each.uid for each in placed}
+    evaluator, placed_uids = cycle.evaluator, {each.uid for each in placed}
     rows = explain_verdicts(
-        state, selection, proxy, gang, placed_uids, own_namespace_only=own_namespace_only
+        state, evaluator, proxy, gang, placed_uids, own_namespace_only=own_namespace_only
     )
     return tuple(
-        msgspec.structs.replace(row, basis=_build_basis(state, selection, proxy, row, placed))
+        msgspec.structs.replace(row, basis=_build_basis(state, evaluator, proxy, row, placed))
         for row in rows
     )
 
@@ -123,7 +123,7 @@ def find_first_waiting_member(state: State, proxy: Proxy) -> Proxy:
 
 def explain_verdicts(
     state: State,
-    selector: ClusterSelector,
+    selector: Evaluator,
     proxy: Proxy,
     gang: GangOutcome | None = None,
     placed_uids: Container[str] = (),
@@ -134,7 +134,7 @@ def explain_verdicts(
 
     Args:
         state: The state to read.
-        selector: The selector, whose bookings count as used capacity.
+        selector: The evaluator, whose bookings count as used capacity.
         proxy: The waiting pod.
         gang: The result of evaluating the pod's gang. Without it, only the pod itself is judged.
         placed_uids: The waiting pods for which the selector has booked nodes.
@@ -153,7 +153,7 @@ def explain_verdicts(
     selector.reserved.honor_reservations_ahead_of(state.backlog.proxies[first_uid])
     verdicts = selector.reserved.mark_verdicts(line, verdicts)
     selector.reserved.honor_reservations_ahead_of(proxy)
-    rankings = map(selector.score_clusters, TopologyPlanner(state, selector).list_variants(line))
+    rankings = map(selector.score_clusters, selector.list_stages(line))
     ranking = {
         name: score
         for name, score in next(filter(None, rankings), dict[str, int]()).items()
@@ -191,11 +191,11 @@ def explain_verdicts(
 
 
 def _find_blocking_reservations(
-    selector: ClusterSelector, pods: EquivalenceClass, verdicts: VerdictsByCluster
+    selector: Evaluator, pods: EquivalenceClass, verdicts: VerdictsByCluster
 ) -> dict[str, tuple[NodesReserved, ...]]:
     """Return the reservations that block the pods, for each cluster that lacks capacity."""
     return {
-        name: tuple(selector.reserved.list_blocking(pods, name))
+        name: tuple(selector.reserved.find_blocking(pods, name))
         for name, verdict in verdicts.items()
         if isinstance(verdict, Insufficient | GroupTooLarge)
     }
@@ -203,7 +203,7 @@ def _find_blocking_reservations(
 
 def _compute_verdicts(
     state: State,
-    selector: ClusterSelector,
+    selector: Evaluator,
     proxy: Proxy,
     pods: EquivalenceClass,
     gang: GangOutcome | None,
@@ -213,9 +213,7 @@ def _compute_verdicts(
         pods, verdicts = judge_follower(state, selector, proxy, pods)
     else:
         pods = pin_follower(selector, pods, proxy, gang.group_cluster) if gang else pods
-        verdicts = TopologyPlanner(state, selector).add_exclusions(
-            pods, selector.get_verdicts(pods)
-        )
+        verdicts = selector.get_verdicts(pods)
     if proxy.group is not None and not proxy.group.spread:
         verdicts = selector.limits.add_group_verdicts(proxy, verdicts)
     if gang is not None and not gang.fits:
@@ -224,7 +222,7 @@ def _compute_verdicts(
 
 
 def judge_follower(
-    state: State, selector: ClusterSelector, proxy: Proxy, pods: EquivalenceClass
+    state: State, selector: Evaluator, proxy: Proxy, pods: EquivalenceClass
 ) -> tuple[EquivalenceClass, VerdictsByCluster]:
     """Pin a waiting member of an inferred group to the group's cluster, if the group has one.
 
@@ -244,19 +242,21 @@ def judge_follower(
 def _try_pods_ahead_of(state: State, proxy: Proxy) -> tuple[PlacementCycle, list[PodPlaced]]:
     """Run a cycle up to the turn of a waiting pod, and return the cycle and its placements."""
     budget = CycleBudget(state.policy)
-    cycle = PlacementCycle(state, budget, apart=True)
-    cycle.try_pods_ahead_of(proxy)
+    cycle = create_placement_cycle(state, budget, is_private=True)
+    rank = cycle.evaluator.queue.get_rank(proxy.queue_sort_key)
+    cycle.take_turns(lambda turn: turn.rank >= rank)
+    cycle.evaluator.reserved.honor_reservations_ahead_of(proxy)
     return cycle, [each for each in budget.accepted_decisions if isinstance(each, PodPlaced)]
 
 
 def _build_basis(
     state: State,
-    selection: ClusterSelector,
+    evaluator: Evaluator,
     proxy: Proxy,
     row: ClusterVerdict,
     placed: Sequence[PodPlaced],
 ) -> FactsBehindVerdict:
-    basis = find_facts_behind_verdict(state, selection, proxy, row.cluster, row.verdict)
+    basis = find_facts_behind_verdict(state, evaluator, proxy, row.cluster, row.verdict)
     if isinstance(row.verdict, Excluded):
         return basis
     ahead = (
@@ -270,10 +270,10 @@ def _build_basis(
 
 
 def _explain_packing(
-    state: State, selector: ClusterSelector, proxy: Proxy, ranking: Mapping[str, int]
+    state: State, selector: Evaluator, proxy: Proxy, ranking: Mapping[str, int]
 ) -> str:
     """Say why the policy `auto` prefers a cluster for a pod with accelerators, or return ""."""
-    if not selector.is_packed(proxy.requests):
+    if not selector.real.is_packed(proxy.requests):
         return ""
     if state.policy.score != "auto" or proxy.constraints.preferred:
         return "best combined score"
@@ -286,7 +286,7 @@ def _explain_packing(
 
 
 def _count_left_on_node(
-    state: State, selector: ClusterSelector, proxy: Proxy, name: str, resource: str
+    state: State, selector: Evaluator, proxy: Proxy, name: str, resource: str
 ) -> int:
     """Return how much of a resource would stay free on the node that a pod gets in a cluster."""
     chosen = selector.compute_cluster_fit(proxy, name).node
@@ -295,12 +295,12 @@ def _count_left_on_node(
     return offered - used - proxy.requests[resource]
 
 
-def _describe_fit(state: State, selector: ClusterSelector, proxy: Proxy, name: str) -> StyledText:
+def _describe_fit(state: State, selector: Evaluator, proxy: Proxy, name: str) -> StyledText:
     fit = selector.compute_cluster_fit(proxy, name)
     words = build_text(
         good("fits"), f": capacity for {fit.total} such pod{'s' if fit.total != 1 else ''}"
     )
-    if not (fit.node and selector.is_packed(proxy.requests)):
+    if not (fit.node and selector.real.is_packed(proxy.requests)):
         return words
     resource = list_accelerators(proxy.requests)[0]
     left = format_amount(resource, _count_left_on_node(state, selector, proxy, name, resource))
@@ -331,17 +331,17 @@ def _describe_blocking(
 
 
 def _describe_verdict(
-    state: State, selection: ClusterSelector, proxy: Proxy, name: str, verdict: Verdict
+    state: State, evaluator: Evaluator, proxy: Proxy, name: str, verdict: Verdict
 ) -> StyledText:
     match verdict:
         case Fits():
-            return _describe_fit(state, selection, proxy, name)
+            return _describe_fit(state, evaluator, proxy, name)
         case Insufficient(resource=resource, source_limit=True):
-            return describe_source_limit(state, selection.limits, proxy, name, resource)
+            return describe_source_limit(state, evaluator.limits, proxy, name, resource)
         case Insufficient(resource=resource, exceeds_nodes=True):
             return describe_oversized_request(state, proxy, name, resource)
         case Insufficient(resource=resource):
-            return _describe_shortage(state, selection, proxy, name, resource)
+            return _describe_shortage(state, evaluator, proxy, name, resource)
         case Excluded(reason=Exclusion.BACKOFF):
             targets = state.rests.get_active(state.elapsed_ms)
             pools = state.rests.get_node_pool_backoffs(state.elapsed_ms).items()
@@ -365,15 +365,15 @@ def _describe_verdict(
 
 
 def _describe_shortage(
-    state: State, selection: ClusterSelector, proxy: Proxy, name: str, resource: str
+    state: State, evaluator: Evaluator, proxy: Proxy, name: str, resource: str
 ) -> StyledText:
     """Describe how much of a resource a pod requests, and the most that any node has free."""
     proxy = resolve_runtime_class(state, proxy, name)
-    free = get_free_capacity_by_node(state, selection, proxy, name, resource)
+    free = get_free_capacity_by_node(state, evaluator, proxy, name, resource)
     summary = build_text(wait(f"not enough {resource}"))
     if not free:
         return summary
-    best = find_node_with_most_free_capacity(state, selection, proxy, name, resource)
+    best = find_node_with_most_free_capacity(state, evaluator, proxy, name, resource)
     label = "the only eligible node" if len(free) == 1 else f"the best of {len(free)} nodes"
     if resource == PODS:
         return build_text(

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from mcs.decisions.constraints.node_pools import list_closed_pools_that_fit
 from mcs.decisions.constraints.source_limits import (
     SourceLimits,
-    list_closed_pools_that_fit,
     sum_gang_requests,
 )
 from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict

@@ -8,6 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from mcs.projections.backlog import ProxyTable
+from mcs.projections.changes import ChangeCounters
 from mcs.projections.digest import TableDigest
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
@@ -85,7 +86,7 @@ def find_digest_defects(state: State) -> list[str]:
 
 
 def _compare(first: Any, second: Any, path: str) -> Iterator[str]:
-    if isinstance(second, TableDigest) or first is second:
+    if isinstance(second, TableDigest | ChangeCounters) or first is second:
         return
     if isinstance(second, msgspec.Struct):
         if first != second and type(first) is type(second):
@@ -115,7 +116,12 @@ def get_comparable_contents(projection: Inventory | ProxyTable | Ledger) -> dict
     if isinstance(projection, ProxyTable):
         lines = {kind: list(line.orders) for kind, line in sorted(projection.queue.classes.items())}
         leaving = sorted(projection.leaving)
-        return {"proxies": projection.proxies, "lines": lines, "leaving": leaving}
+        return {
+            "proxies": projection.proxies,
+            "lines": lines,
+            "leaving": leaving,
+            "class_reasons": projection.class_reasons.by_class,
+        }
     if isinstance(projection, Ledger):
         living = {name: sorted(ids) for name, ids in sorted(projection.living.items()) if ids}
         attributes = vars(projection) | {"living": living, "cache": None}

@@ -1,6 +1,6 @@
 """Filters and scores clusters and nodes for pods, using numpy columns for speed.
 
-    selection       chooses the cluster and node for a pod, and explains why a pod does not fit
+    evaluator       chooses the cluster and node for a pod, and explains why a pod does not fit
     scores          scores clusters, and recomputes only what has changed
     shapes          tracks how many pods of one shape fit on each node and in each cluster
     kernel          counts those pods, in C (`kernel.c`) or in numpy

@@ -16,6 +16,7 @@ from mcs.decisions.capacity.kernel import RANK_BITS, Matrix
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, NodeKindRegistry
 from mcs.decisions.capacity.node_fit import DEFAULT_PODS
 from mcs.events.constraints import Constraints, Toleration
+from mcs.projections.changes import ChangeLog
 from mcs.projections.node_usage import MAX_COLUMNS, Column, NodeUsageTable, Rows, wrap_int64
 from mcs.projections.nodes import NodeState, NodeTable
 from mcs.quantities import MAX_AMOUNT, PODS, Resources
@@ -56,6 +57,8 @@ class CapacityColumns:
         position: A counter per cluster that increases with every change.
         totals: The allocatable amounts of each cluster's schedulable nodes, valid after `add_up`.
         left: The corresponding free amounts. An overcommitted node counts as having nothing free.
+        reported: The rows whose node or pods have changed in the inventory. Unlike `changes`, this
+            leaves out the tentative bookings of a cycle.
         changes: The rows whose free amounts changed, up to index `end`.
         previous: For each change, the index of the previous change to the same row.
         before: For each change, the amounts that were free before it.
@@ -83,6 +86,7 @@ class CapacityColumns:
         self.node_reports = [0] * len(clusters)
         self.position = np.zeros(len(clusters), np.int64)
         self.end = 0
+        self.reported: ChangeLog[int] = ChangeLog()
         self._inventory = inventory
         self._schedulable = NodeFilter(_TOLERATES_ALL, self.kinds)
         # The inventory keeps a list of node changes for each cluster. `_seen` records how much of
@@ -147,6 +151,12 @@ class CapacityColumns:
         self._free[0, row] -= sign
         self.position[number] += 1
 
+    def find_row(self, cluster: str, node: str) -> int | None:
+        """Return the row of a node, or None if the arrays do not contain the node."""
+        number, usage = self.numbers.get(cluster), self._inventory.usage.get(cluster)
+        row = usage.rows.get(node) if usage is not None else None
+        return None if number is None or row is None else self.rows[number].start + row
+
     def get_used_resources(self, cluster: str, node_name: str) -> Resources:
         """Return the resources in use on a node, including this cycle's bookings.
 
@@ -187,7 +197,10 @@ class CapacityColumns:
         seen, self._seen[number] = self._seen[number], usage.change_count
         rows: Collection[int] = range(len(usage.names))
         if seen >= usage.since:
-            rows = {*usage.changes[seen - usage.since :], *self._booked_rows[number]}
+            rows = set(usage.changes[seen - usage.since :])
+        self.reported.add_all(map(self.rows[number].start.__add__, rows))
+        if self._booked_rows[number]:
+            rows = {*rows, *self._booked_rows[number]}
         self._booked_rows[number].clear()
         self._add_resources(usage.used)
         current_nodes, begin = self._inventory.nodes.get(usage.cluster, {}), self.rows[number].start

@@ -7,9 +7,9 @@ booking takes effect at once, and lasts until the next `refresh` reads the folde
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import compress
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar, cast
 
 import msgspec
 import numpy as np
@@ -35,6 +35,7 @@ NEVER_COMPUTED: Final = -2
 
 _MAX_FLAGS: Final = 64 * 1024 * 1024
 """The limit on cached one-byte node flags, summed over all filters."""
+_T = TypeVar("_T")
 _MAX_SHAPES: Final = 20_000
 MAX_RANKINGS: Final = 20_000
 _SPARE_KINDS: Final = 10_000
@@ -59,30 +60,20 @@ class ClusterFit(NamedTuple):
 
 
 class ClusterRanking:
-    """The cached cluster verdicts and filter results for one kind of waiting pod.
-
-    The pods have the same shape, source and cluster filter results.
+    """The clusters among which the policy chooses for pods with the same shape and source.
 
     Attributes:
-        open: For each cluster, whether it passes the cluster filters.
+        open: For each cluster, whether the pods may run there.
         among: The same flags as bytes, for the kernel.
         layouts: The version of the node layouts at which all open clusters were counted.
-        about: The key of the cluster filters for which `verdicts` are valid.
-        judged: For each cluster, the version at which its verdict was computed.
-        verdicts: The verdict for each cluster.
-        reasons: The verdicts by cluster name.
     """
 
-    def __init__(self, shape: PodShapeCapacity, source: str, clusters: int) -> None:
+    def __init__(self, shape: PodShapeCapacity, source: str, allowed_clusters: PassFlags) -> None:
         self.shape = shape
         self.source = source
-        self.open: PassFlags = np.zeros(clusters, np.bool_)
-        self.among = b""
+        self.open = allowed_clusters
+        self.among = allowed_clusters.tobytes()
         self.layouts = NEVER_COMPUTED
-        self.about: object = None
-        self.judged = np.full(clusters, NEVER_COMPUTED, np.int64)
-        self.verdicts: list[Verdict] = [Fits()] * clusters
-        self.reasons: dict[str, Verdict] = {}
 
 
 class PreferenceWeights:
@@ -126,26 +117,23 @@ class ClusterScores:
 
     Attributes:
         clusters: The names of the clusters, sorted.
-        settled: The state version of the last cycle that decided nothing (see
-            `PlacementCycle.run`).
-        passing: The key of the cluster filters, and their cached results for that key.
+        columns: The capacity of all nodes.
         drained: The capacity that each cluster would have once its nodes were drained.
     """
 
     def __init__(self, inventory: NodeTable, clusters: Sequence[str] | None = None) -> None:
         self.clusters = tuple(sorted(inventory.usage) if clusters is None else clusters)
         self._inventory = inventory
-        self._columns = CapacityColumns(inventory, self.clusters)
+        self.columns = CapacityColumns(inventory, self.clusters)
         self._shapes: dict[bytes, PodShapeCapacity] = {}
         self._eligible: dict[bytes, EligibleNodes] = {}
         self._rankings: OrderedDict[object, ClusterRanking] = OrderedDict()
         self._node_filter: dict[bytes, NodeFilter] = {}
         self._weights: dict[bytes, PreferenceWeights] = {}
-        self._totals = ClusterTotals(self._columns, lambda columns: columns.totals)
-        self._free = ClusterTotals(self._columns, lambda columns: columns.left)
-        self.drained = DrainedCapacity(self._columns)
-        self.settled: object = None
-        self.passing: tuple[object, dict[object, PassFlags]] = (None, {})
+        self._totals = ClusterTotals(self.columns, lambda columns: columns.totals)
+        self._free = ClusterTotals(self.columns, lambda columns: columns.left)
+        self.drained = DrainedCapacity(self.columns)
+        self._caches: dict[object, tuple[object, object]] = {}
 
     @classmethod
     def from_cache(cls, inventory: NodeTable, clusters: Sequence[str]) -> ClusterScores:
@@ -162,29 +150,19 @@ class ClusterScores:
         return scores
 
     @property
-    def change_counts_by_cluster(self) -> Column:
-        """A counter per cluster, which increases whenever its nodes or free capacity change."""
-        return self._columns.position
-
-    @property
-    def total_change_count(self) -> int:
-        """A counter that increases whenever the nodes or free capacity of any cluster change."""
-        return int(self.change_counts_by_cluster.sum())
-
-    @property
     def needs_cache_rebuild(self) -> bool:
         """Whether the cache should be rebuilt, because most of its node kinds are obsolete."""
-        columns = self._columns
+        columns = self.columns
         return len(columns.kinds.examples) > 2 * len(columns.nodes) + _SPARE_KINDS
 
     def set_rules(self, *, packs_accelerators: bool, names_unmet_requests: bool) -> None:
         """Set the rules that depend on the policy and the log schema (see `CapacityColumns`)."""
-        self._columns.packs_accelerators = packs_accelerators
-        self._columns.names_unmet_requests = names_unmet_requests
+        self.columns.packs_accelerators = packs_accelerators
+        self.columns.names_unmet_requests = names_unmet_requests
 
     def refresh(self) -> None:
         """Reload changed nodes from the inventory, and drop earlier tentative bookings."""
-        self._columns.refresh()
+        self.columns.refresh()
 
     def get_shape_capacity(
         self, requests: Resources, constraints: Constraints, key: bytes = b""
@@ -196,18 +174,20 @@ class ClusterScores:
         key = key or _encoder.encode((requests, constraints))
         shape = self._shapes.get(key)
         if shape is None:
-            flags = len(self._eligible) * len(self._columns.nodes)
+            flags = len(self._eligible) * len(self.columns.nodes)
             # Bound the memory by dropping all caches when they grow too large.
             if len(self._shapes) >= _MAX_SHAPES or flags > _MAX_FLAGS:
                 for kept in (self._shapes, self._rankings, self._eligible, self._node_filter):
                     kept.clear()
                 self._weights.clear()
+            # Workloads that differ only in their topology rules can use the same nodes.
+            constraints = msgspec.structs.replace(constraints, topology=())
             rules = _encoder.encode(constraints)
             if rules not in self._eligible:
-                eligible = EligibleNodes(self._columns, self._get_node_filter(constraints))
+                eligible = EligibleNodes(self.columns, self._get_node_filter(constraints))
                 self._eligible[rules] = eligible
             shape = self._shapes[key] = PodShapeCapacity(
-                self._columns, requests, self._eligible[rules]
+                self.columns, requests, self._eligible[rules]
             )
         return shape
 
@@ -215,7 +195,7 @@ class ClusterScores:
         rules = _encoder.encode(constraints)
         node_filter = self._node_filter.get(rules)
         if node_filter is None:
-            node_filter = self._node_filter[rules] = NodeFilter(constraints, self._columns.kinds)
+            node_filter = self._node_filter[rules] = NodeFilter(constraints, self.columns.kinds)
         return node_filter
 
     def list_node_examples(self, constraints: Constraints, cluster: str) -> list[NodeState]:
@@ -223,7 +203,7 @@ class ClusterScores:
 
         An example can belong to another cluster, so use only its labels.
         """
-        columns, node_filter = self._columns, self._get_node_filter(constraints)
+        columns, node_filter = self.columns, self._get_node_filter(constraints)
         number, by_kind = columns.numbers[cluster], node_filter.pass_flags_by_node_kind
         if by_kind is None:
             nodes = columns.nodes[columns.rows[number]]
@@ -235,7 +215,7 @@ class ClusterScores:
         """Return each cluster's summed weights for the pod's preferred node affinity terms."""
         rules = _encoder.encode(constraints)
         weights = self._weights.get(rules)
-        if weights is None or weights.layouts != self._columns.layouts:
+        if weights is None or weights.layouts != self.columns.layouts:
             preferences = [
                 (
                     each.weight,
@@ -243,27 +223,30 @@ class ClusterScores:
                 )
                 for each in constraints.preferred
             ]
-            weights = self._weights[rules] = PreferenceWeights(self._columns, preferences)
+            weights = self._weights[rules] = PreferenceWeights(self.columns, preferences)
         return weights
 
     def get_ranking(
-        self, key: object, shape: PodShapeCapacity, source: str, allowed_clusters: PassFlags
+        self, shape: PodShapeCapacity, source: str, allowed_clusters: PassFlags
     ) -> ClusterRanking:
-        """Return the cached scoring data for `key`, limited to `allowed_clusters`.
-
-        The key must include the source cluster.
-        """
+        """Return the cached scoring data for a shape and source, limited to `allowed_clusters`."""
+        key = shape, source, allowed_clusters.tobytes()
         ranking = self._rankings.get(key)
-        if ranking is None or ranking.shape is not shape:
-            ranking = self._rankings[key] = ClusterRanking(shape, source, len(self.clusters))
+        if ranking is None:
+            ranking = self._rankings[key] = ClusterRanking(shape, source, allowed_clusters)
             if len(self._rankings) > MAX_RANKINGS:
                 self._rankings.popitem(last=False)
-        if ranking.open is not allowed_clusters and not np.array_equal(
-            ranking.open, allowed_clusters
-        ):
-            ranking.layouts = NEVER_COMPUTED
-        ranking.open, ranking.among = allowed_clusters, allowed_clusters.tobytes()
         return ranking
+
+    def get_cache(self, create: Callable[[], _T], version: object = None) -> _T:
+        """Return a cache that lives as long as these scores, such as an index of running pods.
+
+        `create` identifies the cache. It is called again whenever `version` has changed.
+        """
+        cached = self._caches.get(create)
+        if cached is None or cached[0] != version:
+            cached = self._caches[create] = version, create()
+        return cast("_T", cached[1])
 
     def find_best_cluster_and_node(
         self, ranking: ClusterRanking, policy: Scoring, score: ReplicaScoreFormula | None
@@ -273,7 +256,7 @@ class ClusterScores:
         Ties go to the first name. If the policy is `BestFit` or can be expressed as the sum
         `score`, the kernel evaluates it directly, which is faster.
         """
-        columns, shape = self._columns, ranking.shape
+        columns, shape = self.columns, ranking.shape
         has_kernel = score is not None or type(policy) is BestFit
         if has_kernel and ranking.layouts == columns.layouts and not columns.packs:
             row = (
@@ -307,7 +290,7 @@ class ClusterScores:
             replicas=np.zeros(len(self.clusters), np.int64) if replicas is None else replicas,
             totals=self._totals,
             free=self._free,
-            price=self._columns.prices.__getitem__,
+            price=self.columns.prices.__getitem__,
         )
 
     def get_verdict(self, shape: PodShapeCapacity, cluster: int) -> Verdict:
@@ -319,30 +302,27 @@ class ClusterScores:
         self, requests: Resources, constraints: Constraints, cluster: str
     ) -> ClusterFit:
         """Return how many such pods fit in a cluster after this cycle's bookings, and where."""
-        number = self._columns.numbers.get(cluster)
+        return self.compute_shape_fit(self.get_shape_capacity(requests, constraints), cluster)
+
+    def compute_shape_fit(self, shape: PodShapeCapacity, cluster: str) -> ClusterFit:
+        """Return the result of `compute_cluster_fit` for a capacity tracker."""
+        number = self.columns.numbers.get(cluster)
         if number is None:
             return ClusterFit(0, Excluded(reason=Exclusion.NO_NODES), "")
-        shape = self.get_shape_capacity(requests, constraints)
         verdict, total = self.get_verdict(shape, number), int(shape.replicas[number])
         return ClusterFit(
             total, verdict, shape.find_best_node(number) if isinstance(verdict, Fits) else ""
         )
 
-    def count_replicas_on_empty_nodes(
-        self, requests: Resources, constraints: Constraints, cluster: str
-    ) -> int:
-        """Return how many such pods would fit on a cluster's nodes if nothing else ran there."""
-        return self.get_empty_fit(self.get_shape_capacity(requests, constraints), cluster).pods
-
     def get_empty_fit(self, shape: PodShapeCapacity, cluster: str) -> EmptyFit:
         """Return how many pods of a shape would fit in an empty cluster, and on how many nodes."""
-        return shape.get_empty_fit(self._columns.numbers[cluster])
+        return shape.get_empty_fit(self.columns.numbers[cluster])
 
     def select_suitable_nodes(
         self, shape: PodShapeCapacity, cluster: str, names: Iterable[str]
     ) -> list[str]:
         """Return those of the named nodes on which a pod would fit if they were empty."""
-        nodes, number = self._inventory.nodes.get(cluster, {}), self._columns.numbers.get(cluster)
+        nodes, number = self._inventory.nodes.get(cluster, {}), self.columns.numbers.get(cluster)
         existing = [name for name in names if name in nodes]
         if number is None or not existing:
             return []
@@ -356,18 +336,18 @@ class ClusterScores:
         """Return the names of a cluster's nodes on which such a pod fits, the best node first."""
         shape, number = (
             self.get_shape_capacity(requests, constraints),
-            self._columns.numbers[cluster],
+            self.columns.numbers[cluster],
         )
         shape.update((number,))
         return shape.list_nodes_with_room(number)
 
     def book(self, cluster: str, node: str, requests: Resources, sign: int = 1) -> None:
         """Book a pod's requests on a node until `refresh`, or free them if `sign` is -1."""
-        self._columns.book(cluster, node, requests, sign)
+        self.columns.book(cluster, node, requests, sign)
 
     def copy_node_capacity(self, cluster: str, resources: Sequence[str]) -> tuple[Matrix, Matrix]:
         """Return the allocatable and the free amounts of a cluster's nodes, by resource and row."""
-        columns = self._columns
+        columns = self.columns
         indexes = columns.get_resource_indexes(resources)
         rows = columns.rows[columns.numbers[cluster]]
         return columns.offered[indexes, rows], columns.free[indexes, rows]
@@ -375,17 +355,17 @@ class ClusterScores:
     def get_eligible_flags(self, constraints: Constraints, cluster: str) -> PassFlags:
         """Return one flag for each row of a cluster that says whether a pod may run there."""
         shape = self.get_shape_capacity({}, constraints)
-        return shape.get_eligible_flags(self._columns.numbers[cluster])
+        return shape.get_eligible_flags(self.columns.numbers[cluster])
 
     def get_used_resources(self, cluster: str, node: str) -> Resources:
         """Return the resources in use on a node, including this cycle's bookings."""
-        return self._columns.get_used_resources(cluster, node)
+        return self.columns.get_used_resources(cluster, node)
 
     def count_replicas(self, ranking: ClusterRanking) -> Column:
         """Return the number of pods that fit in each cluster, with 0 for excluded clusters."""
-        if ranking.layouts != self._columns.layouts:
+        if ranking.layouts != self.columns.layouts:
             ranking.shape.update(np.flatnonzero(ranking.open).tolist())
-            ranking.layouts = self._columns.layouts
+            ranking.layouts = self.columns.layouts
         else:
             ranking.shape.update()
         return ranking.shape.replicas * ranking.open

@@ -52,8 +52,7 @@ class EligibleNodes:
         columns = self._columns
         if len(self.rows) != len(columns.nodes):
             self.rows, self._layout[:] = np.zeros(len(columns.nodes), np.bool_), -1
-        for number in _take_stale(self._layout, columns.layout, clusters):
-            rows = columns.rows[number]
+        for rows in _merge_ranges(columns, _take_stale(self._layout, columns.layout, clusters)):
             self.rows[rows] = self.node_filter.compute_pass_flags(columns.nodes, columns.kind, rows)
 
 
@@ -62,6 +61,7 @@ class PodShapeCapacity:
 
     Attributes:
         requests: The resource requests of the shape.
+        eligible: The nodes that pass the filters of the shape.
         rooms: The replicas in each cluster, before overcommitted bookings are subtracted.
     """
 
@@ -70,7 +70,7 @@ class PodShapeCapacity:
     ) -> None:
         self.requests = requests
         self.rooms = np.zeros(len(columns.clusters), np.int64)
-        self._eligible = eligible
+        self.eligible = eligible
         self._columns = columns
         requested = [(name, requests[name]) for name in sorted(requests) if requests[name] > 0]
         self._requested = [(PODS, 1), *requested]
@@ -86,6 +86,8 @@ class PodShapeCapacity:
         self._uniform_sizes: dict[int, tuple[int, str]] = {}
         # For each cluster, the version of its nodes and the result of `get_empty_fit`.
         self._empty_fits: dict[int, tuple[int, EmptyFit]] = {}
+        # For each cluster, the version of its capacity and the result of `get_verdict`.
+        self._verdicts: dict[int, tuple[object, Verdict]] = {}
         self._changes: Column | None = None
         self._end = 0
         self._debts: object = None
@@ -104,12 +106,15 @@ class PodShapeCapacity:
             self._counter.apply_node_changes(self._end, columns.end)
         self._end = columns.end
         if clusters:
-            self._eligible.update(clusters)
-            for number in _take_stale(self._layout, columns.layout, clusters):
-                self.rooms[number] = decode_replica_counts(
-                    self._counter.compute_node_sort_keys(columns.rows[number])
-                ).sum()
-                self._tightest_keys[number] = STALE
+            self.eligible.update(clusters)
+            if stale := _take_stale(self._layout, columns.layout, clusters):
+                self._recount(stale)
+
+    def _recount(self, clusters: list[int]) -> None:
+        self.rooms[clusters], self._tightest_keys[clusters] = 0, STALE
+        for rows in _merge_ranges(self._columns, clusters):
+            keys = self._counter.compute_node_sort_keys(rows)
+            np.add.at(self.rooms, self._columns.place[rows], decode_replica_counts(keys))
 
     @property
     def is_packed(self) -> bool:
@@ -161,8 +166,8 @@ class PodShapeCapacity:
 
     def get_eligible_flags(self, cluster: int) -> PassFlags:
         """Return one flag for each row of a cluster that says whether the pods may run there."""
-        self._eligible.update((cluster,))
-        return self._eligible.rows[self._columns.rows[cluster]]
+        self.eligible.update((cluster,))
+        return self.eligible.rows[self._columns.rows[cluster]]
 
     def find_best_node(self, cluster: int) -> str:
         """Return the name of the node to book in a cluster where the pod fits.
@@ -197,6 +202,22 @@ class PodShapeCapacity:
 
     def get_verdict(self, cluster: int) -> Verdict:
         """Return the verdict on whether one more pod fits in a cluster."""
+        version = self._columns.position.item(cluster), self._columns.names_unmet_requests
+        cached = self._verdicts.get(cluster)
+        if cached is None or cached[0] != version:
+            self.update((cluster,))
+            cached = self._verdicts[cluster] = version, self._compute_verdict(cluster)
+        return cached[1]
+
+    def is_lacking_on_most_nodes(self, cluster: int, resource: str) -> bool:
+        """Return whether at least half of a cluster's suitable nodes lack a requested resource."""
+        columns = self._columns
+        suitable = self.get_eligible_flags(cluster) & self._find_large_enough_nodes(cluster)[0]
+        free = columns.free[columns.get_resource_indexes([resource])[0], columns.rows[cluster]]
+        lacking = np.count_nonzero(suitable & (free < dict(self._requested).get(resource, 0)))
+        return bool(lacking and 2 * lacking >= np.count_nonzero(suitable))
+
+    def _compute_verdict(self, cluster: int) -> Verdict:
         if self.replicas[cluster] > 0:
             return Fits()
         is_suitable: PassFlags | bool = True
@@ -215,7 +236,7 @@ class PodShapeCapacity:
         """Reset the pod counts, because the node changes needed to update them were discarded."""
         columns = self._columns
         self._changes, self._layout[:] = columns.changes, -1
-        self._eligible.update()
+        self.eligible.update()
         self._tightest_keys[:] = STALE
         resources = columns.get_resource_indexes(name for name, _ in self._requested)
         amounts = [amount for _, amount in self._requested]
@@ -230,7 +251,7 @@ class PodShapeCapacity:
                 ranges=np.array([(each.start, each.stop) for each in columns.rows], np.int64),
                 resources=np.array(resources, np.int64),
                 amounts=np.array(amounts, np.int64),
-                passes=self._eligible.rows,
+                passes=self.eligible.rows,
                 rooms=self.rooms,
                 tightest_keys=self._tightest_keys,
                 tightest_rows=np.zeros_like(self._tightest_keys),
@@ -259,14 +280,14 @@ class PodShapeCapacity:
         """Return the most common reason why the filters exclude the nodes of a cluster."""
         rows, reasons = self._columns.rows[cluster], Counter[Excluded]()
         nodes, kinds = self._columns.nodes[rows], self._columns.kind[rows]
-        if self._eligible.node_filter.pass_flags_by_node_kind is None:
+        if self.eligible.node_filter.pass_flags_by_node_kind is None:
             each = (
-                self._eligible.node_filter.find_exclusion(node, NO_NODE) for node in nodes if node
+                self.eligible.node_filter.find_exclusion(node, NO_NODE) for node in nodes if node
             )
             reasons.update(reason for reason in each if reason is not None)
         else:
             for kind, count in enumerate(np.bincount(kinds[kinds != NO_NODE]).tolist()):
-                reason = self._eligible.node_filter.find_exclusion_for_node_kind(kind)
+                reason = self.eligible.node_filter.find_exclusion_for_node_kind(kind)
                 if count and reason is not None:
                     reasons[reason] += count
         return _find_most_common(reasons) if reasons else Excluded(reason=Exclusion.NO_NODES)
@@ -337,9 +358,23 @@ class PodShapeCapacity:
 
 def _take_stale(seen: Column, layout: Column, clusters: Sequence[int]) -> list[int]:
     """Return the clusters whose nodes changed since the versions in `seen`, and update `seen`."""
-    stale = [number for number in clusters if seen[number] != layout[number]]
-    seen[stale] = layout[stale]
+    if seen.tobytes() == layout.tobytes():
+        return []
+    stale = [number for number in clusters if seen.item(number) != layout.item(number)]
+    if stale:
+        seen[stale] = layout[stale]
     return stale
+
+
+def _merge_ranges(columns: CapacityColumns, clusters: list[int]) -> list[slice]:
+    """Return the rows of some clusters as few ranges, because each range costs a call of numpy."""
+    ranges: list[slice] = []
+    for number in clusters:
+        rows = columns.rows[number]
+        if ranges and ranges[-1].stop == rows.start:
+            rows = slice(ranges.pop().start, rows.stop)
+        ranges.append(rows)
+    return ranges
 
 
 def _find_most_common(counts: Counter[T]) -> T:

@@ -6,13 +6,16 @@ Only a source that runs a relay reports them.
 
 from __future__ import annotations
 
+from collections.abc import Hashable, Iterable
 from typing import Final, NamedTuple
 
+from mcs.decisions.constraints.constraint import Constraint, Hint
+from mcs.decisions.constraints.hints import CLUSTER_STATUS
 from mcs.events.decisions import Excluded, Exclusion
 from mcs.kubernetes.consent import OPEN_ALL, OPEN_SERVICES, includes_target
 from mcs.kubernetes.objects.dependencies import SINGLE_SERVICES, find_account_name
 from mcs.names import TARGET_LABELS
-from mcs.projections.equivalence import EquivalenceKey
+from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey
 from mcs.projections.membership import ClusterMember
 from mcs.projections.objects import ReferencedObjects
 from mcs.projections.proxy import Proxy
@@ -26,6 +29,23 @@ class SourceAccess(NamedTuple):
 
 
 NO_ACCESS: Final = SourceAccess()
+
+
+class ConsentConstraint(Constraint):
+    """The rule that a remote pod must keep the Services and the identity that its source lends."""
+
+    def find_exclusion(self, pods: EquivalenceClass, target: ClusterMember) -> Excluded | None:
+        """Exclude a target that the source has not named, or that has no relay."""
+        access = get_source_access(self.state.objects, pods.key, target)
+        return check_consent(self.state.objects, pods.key, target, access)
+
+    def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
+        """Return the properties that determine which consent applies."""
+        return pods.source, pods.namespace, pods.needs, pods.uses_target_identity
+
+    def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
+        """Return the hint that covers whether a cluster runs a relay."""
+        return (CLUSTER_STATUS,)
 
 
 def get_source_access(

@@ -5,6 +5,11 @@ The texts are stored in decisions, so they must not be reworded.
 
 from __future__ import annotations
 
+from collections.abc import Hashable, Iterable
+
+from mcs.decisions.capacity.priorities import get_priority_class_name
+from mcs.decisions.constraints.constraint import Constraint, Hint
+from mcs.decisions.constraints.hints import watch_namespace
 from mcs.decisions.constraints.namespace_refusals import (
     check_created_namespace,
     check_new_namespace,
@@ -12,12 +17,29 @@ from mcs.decisions.constraints.namespace_refusals import (
 )
 from mcs.events.decisions import Excluded, Exclusion
 from mcs.events.object_values import find_default_class_name
-from mcs.events.tenancy import NamespaceState
-from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
-from mcs.projections.equivalence import EquivalenceKey
+from mcs.events.tenancy import TAKEN_NAMES_SCOPE, NamespaceState
+from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey
+from mcs.projections.membership import ClusterMember
 from mcs.projections.objects import NAMESPACE, ReferencedObjects
 from mcs.projections.state import State
 from mcs.projections.tenancy import count_created_namespaces, get_source_rule, get_taken_name
+
+
+class NamespaceRuleConstraint(Constraint):
+    """The rule that a target's TenancyPolicy must accept the namespace of a pod."""
+
+    def find_exclusion(self, pods: EquivalenceClass, target: ClusterMember) -> Excluded | None:
+        """Exclude a target that refuses to create or use the namespace."""
+        result = check_namespace_on_demand(self.state, pods.key, target.name)
+        return result if isinstance(result, Excluded) else None
+
+    def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
+        """Return the source, the namespace and the referenced objects."""
+        return pods.source, pods.namespace, pods.needs
+
+    def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
+        """Return the hints for the pods' namespace, and for the names taken in the targets."""
+        return watch_namespace(pods.key.namespace), watch_namespace(TAKEN_NAMES_SCOPE)
 
 
 def check_namespace_on_demand(state: State, pods: EquivalenceKey, target: str) -> Excluded | bool:
@@ -60,5 +82,5 @@ def _describe_taken_name(name: str, created_for: str) -> str:
 
 def _find_class_name(objects: ReferencedObjects, pods: EquivalenceKey, target: str) -> str:
     """Return the PriorityClass that the pods have in a target, or "" if they have none."""
-    named = next((each.name for each in pods.needs if each.kind == PRIORITY_CLASS), "")
+    named = get_priority_class_name(pods.needs)
     return named or find_default_class_name(objects.list_priority_classes(target)) or ""

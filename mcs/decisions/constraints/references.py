@@ -12,19 +12,60 @@ A pod whose source lends its ServiceAccount needs no account in the target.
 
 from __future__ import annotations
 
+from collections.abc import Hashable, Iterable
 from typing import Final
 
+from mcs.decisions.constraints.consent import get_source_access
+from mcs.decisions.constraints.constraint import Constraint, FleetView, Hint
+from mcs.decisions.constraints.hints import watch_namespace
+from mcs.decisions.constraints.namespace_rules import check_namespace_on_demand
 from mcs.events.constraints import Dependency
 from mcs.events.decisions import Excluded, Exclusion
-from mcs.events.object_values import AllowedSources, ReportedPriorityClass
+from mcs.events.object_values import AllowedSources, ReportedPriorityClass, find_default_class_name
+from mcs.events.tenancy import TAKEN_NAMES_SCOPE
 from mcs.kubernetes.kinds import ROLES
 from mcs.kubernetes.objects.dependencies import CLAIM, CLASS_KINDS, PRIORITY_CLASS, SERVICE_ACCOUNT
 from mcs.kubernetes.objects.referenced_objects import format_grant_access_command
-from mcs.projections.equivalence import EquivalenceKey
+from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey
+from mcs.projections.membership import ClusterMember
 from mcs.projections.objects import NAMESPACE, ReferencedObjects
 
 _IDENTITY_KINDS: Final = frozenset({SERVICE_ACCOUNT, ROLES.name})
 """The kinds of objects that a pod needs in order to use the API server of its target."""
+
+
+class ReferenceConstraint(Constraint):
+    """The rule that a pod must be able to use its namespace and referenced objects in a target."""
+
+    def __init__(self, fleet: FleetView) -> None:
+        super().__init__(fleet)
+        self._priority_classes: dict[str, dict[str, ReportedPriorityClass]] = {}
+
+    def find_exclusion(self, pods: EquivalenceClass, target: ClusterMember) -> Excluded | None:
+        """Exclude a target in which an object is missing, or is closed to the source."""
+        objects, key = self.state.objects, pods.key
+        unusable = find_unusable_referenced_object(
+            objects,
+            key,
+            target.name,
+            keeps_identity=get_source_access(objects, key, target).identity,
+            is_on_demand=check_namespace_on_demand(self.state, key, target.name) is True,
+        )
+        if unusable or target.name == key.source:
+            return unusable
+        if target.name not in self._priority_classes:
+            self._priority_classes[target.name] = objects.list_priority_classes(target.name)
+        classes = self._priority_classes[target.name]
+        name = find_default_class_name(classes)
+        return None if name is None else check_default_priority_class(key, name, classes[name])
+
+    def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
+        """Return the properties that determine which objects the pods need."""
+        return pods.source, pods.namespace, pods.needs, pods.missing, pods.uses_target_identity
+
+    def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
+        """Return the hints for the pods' namespace, and for the names taken in the targets."""
+        return watch_namespace(pods.key.namespace), watch_namespace(TAKEN_NAMES_SCOPE)
 
 
 def find_unusable_referenced_object(

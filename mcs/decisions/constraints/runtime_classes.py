@@ -7,10 +7,10 @@ gives the same result as applying it once.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final
 
 import msgspec
 
+from mcs.decisions.constraints.constraint import Constraint, FleetView, Hint
 from mcs.events.constraints import Constraints, Dependency
 from mcs.events.object_values import ReportedRuntimeClass, parse_runtime_class
 from mcs.kubernetes.objects.dependencies import RUNTIME_CLASS
@@ -19,37 +19,32 @@ from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import Resources, add, clamp_amounts
 
-_encoder: Final = msgspec.json.Encoder(order="sorted")
 
+class RuntimeClassConstraint(Constraint):
+    """The rule that a pod has the overhead and the node selector of the target's RuntimeClass."""
 
-class RuntimeClassResolver:
-    """The variants of equivalence classes in each cluster, cached while the state is unchanged."""
-
-    def __init__(self, state: State) -> None:
-        self._state = state
+    def __init__(self, fleet: FleetView) -> None:
+        super().__init__(fleet)
         self._variants: dict[tuple[EquivalenceClass, str], EquivalenceClass] = {}
 
-    def resolve(self, pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
+    def applies_to(self, pods: EquivalenceClass) -> bool:
+        """Return whether the pods name a RuntimeClass."""
+        needs = pods.key.needs
+        return bool(needs) and any(each.kind == RUNTIME_CLASS for each in needs)
+
+    def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
+        """Return no hints, because a RuntimeClass is a cluster-scoped object."""
+        return ()
+
+    def adapt(self, pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
         """Apply a cluster's RuntimeClass to the pods. Return `pods` itself if nothing changes."""
-        value = _find_class(self._state, pods.key.needs, cluster)
+        value = _find_class(self.state, pods.key.needs, cluster)
         if value is None or not (value or pods.constraints.overhead):
             return pods
         if (pods, value) not in self._variants:
             shape = _apply_class(pods.requests, pods.constraints, parse_runtime_class(value))
-            key = pods.key._replace(shape=_encoder.encode(shape))
-            self._variants[pods, value] = EquivalenceClass(key, *shape)
+            self._variants[pods, value] = pods.reshape(*shape)
         return self._variants[pods, value]
-
-    def group_clusters(
-        self, pods: EquivalenceClass, clusters: Iterable[str]
-    ) -> dict[EquivalenceClass, list[str]]:
-        """Return the clusters of each variant of the pods, or {} if no cluster changes the pods."""
-        if not any(each.kind == RUNTIME_CLASS for each in pods.key.needs):
-            return {}
-        groups: dict[EquivalenceClass, list[str]] = {}
-        for cluster in clusters:
-            groups.setdefault(self.resolve(pods, cluster), []).append(cluster)
-        return groups if groups.keys() - {pods} else {}
 
 
 def resolve_runtime_class(state: State, proxy: Proxy, cluster: str) -> Proxy:

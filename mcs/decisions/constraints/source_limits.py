@@ -1,4 +1,4 @@
-"""Keeps the pods of each source within the limits and the node pools that a target allows it.
+"""Keeps the pods of each source within the limits that a target allows it.
 
 A source uses the requests of its delegates that are booked or running in the target, in all
 namespaces. As with a ResourceQuota, a pod never preempts others in order to stay within a limit.
@@ -6,70 +6,76 @@ namespaces. As with a ResourceQuota, a pod never preempts others in order to sta
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+from functools import partial
 
 import numpy as np
 
-from mcs.decisions.capacity.node_fit import MAX_REPLICAS, fits_empty_node
-from mcs.decisions.capacity.shapes import PassFlags
+from mcs.decisions.capacity.node_fit import MAX_REPLICAS
+from mcs.decisions.capacity.placed_pods import add_pod_requests
+from mcs.decisions.constraints.constraint import Constraint, FleetView, Hint, PodBooking
 from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
-from mcs.decisions.evaluation.cluster_filter import ClusterFilter
-from mcs.decisions.groups.gang_placement import GangCapacity
-from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient
+from mcs.decisions.policies.candidates import Column
+from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
-from mcs.projections.prospective_nodes import build_prospective_node, format_pool_label
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.projections.tenancy import get_source_rule, has_source_limits
-from mcs.quantities import PODS, Resources, render
+from mcs.projections.tenancy import get_source_rule
+from mcs.quantities import MAX_AMOUNT, PODS, Resources, render
 
 
-class SourceLimits:
-    """The limits of all sources in all targets, and their use including one cycle's bookings.
+class _LimitCache(dict[str, dict[str, Resources]]):
+    """The limits of each source, by target."""
 
-    Attributes:
-        is_active: Whether any target limits any source. If not, callers may skip this object.
-    """
 
-    def __init__(self, state: State, filter: ClusterFilter) -> None:
-        self._state = state
-        self._filter = filter
-        self._limits: dict[str, dict[str, Resources]] = {}
+class SourceLimits(Constraint):
+    """The limits of all sources in all targets, and their use including one cycle's bookings."""
+
+    def __init__(self, fleet: FleetView) -> None:
+        super().__init__(fleet)
+        version = self.state.objects.changes.get(""), self.state.schema
+        self._limits = fleet.scores.get_cache(_LimitCache, version)
+        # The use by each source in each target, if this cycle has changed that use.
         self._used: dict[tuple[str, str], Counter[str]] = {}
-        # The filter's cache outlives the cycle, and is dropped whenever a reported object changes.
-        flags = filter.passing.get(SourceLimits)
-        if flags is None:
-            limiting = [has_source_limits(state, target) for target in filter.clusters]
-            flags = filter.passing[SourceLimits] = np.array(limiting, np.bool_)
-        self._numbers = {filter.clusters[each]: each for each in np.flatnonzero(flags).tolist()}
-        self.is_active = bool(self._numbers)
+        # The unused part of the limits in each cluster, by source and resource. The value -1
+        # stands for no limit.
+        self._headroom: dict[str, dict[str, Column]] = {}
 
-    def get_cache_key(self) -> object:
-        """Return a value that changes whenever the use of a limit could change."""
-        living, usage = self._state.ledger.living, self._state.inventory.usage
-        return [
-            (len(living.get(target, ())), usage[target].change_count if target in usage else 0)
-            for target in self._numbers
-        ]
+    def applies_to(self, pods: EquivalenceClass) -> bool:
+        """Return whether any target limits the source of the pods."""
+        return bool(self.get_limits(pods.key.source))
+
+    def count_allowed(self, pods: EquivalenceClass) -> Column:
+        """Return how many more of these pods the limits allow in each cluster."""
+        counts = np.full(len(self.fleet.clusters), MAX_REPLICAS)
+        for name, left in self._get_headroom(pods.key.source).items():
+            if (amount := 1 if name == PODS else pods.requests.get(name, 0)) > 0:
+                np.minimum(counts, left // amount, out=counts, where=left >= 0)
+        return counts
+
+    def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
+        """Return a hint for each target whose limit is too tight for the pod or its group."""
+        needed = len(pods.original.orders) if pods.key.group else 1
+        full = np.flatnonzero(self.count_allowed(pods) < needed).tolist()
+        return [watch_limit(pods.key.source, self.fleet.clusters[number]) for number in full]
+
+    def list_booking_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
+        """Return no hints, because a placement only uses up a limit."""
+        return ()
 
     def get_limits(self, source: str) -> dict[str, Resources]:
         """Return the limits of a source in each target that limits it."""
         if source not in self._limits:
-            rules = ((name, get_source_rule(self._state, name, source)) for name in self._numbers)
+            rules = (
+                (name, get_source_rule(self.state, name, source)) for name in self.fleet.clusters
+            )
             self._limits[source] = {name: rule.limits for name, rule in rules if rule.limits}
         return self._limits[source]
 
     def get_used(self, source: str, target: str) -> Counter[str]:
         """Return the resources that a source uses in a target, including the number of pods."""
-        used = self._used.get((source, target))
-        if used is None:
-            used = self._used[source, target] = Counter()
-            ledger, placed = self._state.ledger, self._state.inventory.placed
-            for id in ledger.living.get(target, ()):
-                if ledger.placements[id].source == source and id in placed:
-                    _add_pod(used, placed[id].requests)
-        return used
+        return self._used.get((source, target)) or self.fleet.running.placed.used[source, target]
 
     def count_replicas(self, source: str, target: str, requests: Resources) -> tuple[int, str]:
         """Return how many more such pods the limits allow, and the resource that limits them."""
@@ -79,10 +85,6 @@ class SourceLimits:
                 left = max(0, limit - self.get_used(source, target)[name])
                 tightest = min(tightest, (left // amount, name))
         return tightest
-
-    def has_room(self, source: str, target: str, requests: Resources) -> bool:
-        """Return whether the limits allow one more such pod."""
-        return not self.is_active or self.count_replicas(source, target, requests)[0] > 0
 
     def could_fit(self, source: str, target: str, pods: Iterable[tuple[Resources, int]]) -> bool:
         """Return whether pods would be within the limits together if nothing else ran.
@@ -94,96 +96,72 @@ class SourceLimits:
             return True
         total: Counter[str] = Counter()
         for requests, count in pods:
-            _add_pod(total, requests, count)
+            add_pod_requests(total, requests, count)
         return not _find_exceeded(limits, total, Counter())
 
-    def book(self, source: str, target: str, requests: Resources, sign: int = 1) -> None:
-        """Count a pod against the limits of its source, or stop counting it if `sign` is -1."""
-        if self.is_active and target in self.get_limits(source):
-            _add_pod(self.get_used(source, target), requests, sign)
+    def book(self, booking: PodBooking) -> None:
+        """Count a pod against the limits of its source."""
+        self.add_usage(booking.pods.key.source, booking.node.target, booking.pods.requests, 1)
 
-    def restrict(self, pods: EquivalenceClass, allowed: PassFlags) -> PassFlags:
-        """Return the flags of the allowed targets, without those in which a limit is reached."""
-        source = pods.key.source
-        full = [
-            self._numbers[target]
-            for target in self.get_limits(source)
-            if allowed[self._numbers[target]] and not self.has_room(source, target, pods.requests)
-        ]
-        if full:
-            allowed = allowed.copy()
-            allowed[full] = False
-        return allowed
+    def unbook(self, booking: PodBooking) -> None:
+        """Stop counting a pod against the limits of its source."""
+        self.add_usage(booking.pods.key.source, booking.node.target, booking.pods.requests, -1)
 
-    def add_verdicts(
-        self, pods: EquivalenceClass, verdicts: VerdictsByCluster
-    ) -> VerdictsByCluster:
-        """Return the verdicts on pods, changed for the targets in which a limit is reached."""
-        source, allowed = pods.key.source, self._filter.get_allowed_target_flags(pods.key)
-        for target, limits in self.get_limits(source).items():
-            count, resource = self.count_replicas(source, target, pods.requests)
-            if count or not allowed[self._numbers[target]]:
+    def add_usage(self, source: str, target: str, requests: Resources, count: int) -> None:
+        """Count a number of identical pods against a limit. The number may be negative."""
+        if limits := self.get_limits(source).get(target):
+            if (source, target) not in self._used:
+                self._used[source, target] = self.get_used(source, target).copy()
+            add_pod_requests(self._used[source, target], requests, count)
+            if source in self._headroom:
+                self._update_headroom(source, {target: limits})
+
+    def _get_headroom(self, source: str) -> dict[str, Column]:
+        if source not in self._headroom:
+            self._headroom[source] = defaultdict(partial(np.full, len(self.fleet.clusters), -1))
+            self._update_headroom(source, self.get_limits(source))
+        return self._headroom[source]
+
+    def _update_headroom(self, source: str, limits: dict[str, Resources]) -> None:
+        numbers, headroom = self.fleet.scores.columns.numbers, self._headroom[source]
+        for target, amounts in limits.items():
+            used = self.get_used(source, target)
+            for name, limit in amounts.items():
+                headroom[name][numbers[target]] = min(max(0, limit - used[name]), MAX_AMOUNT)
+
+    def explain(self, pods: EquivalenceClass, verdicts: VerdictsByCluster) -> VerdictsByCluster:
+        """Return a verdict for each target in which a limit is reached."""
+        source, changed = pods.key.source, dict[str, Verdict]()
+        limits = self.get_limits(source)
+        for target in filter(limits.__contains__, verdicts):
+            requests = self.fleet.adapt(pods, target).requests
+            count, resource = self.count_replicas(source, target, requests)
+            if count or target not in self.fleet.list_allowed_clusters(pods):
                 continue
             # The reason why no node suits the pod matters more, unless the target can add a node.
-            can_grow = any(each == target for each, _ in self._state.inventory.prospects.pools)
-            if isinstance(verdicts[target], Excluded) and not can_grow:
-                continue
-            verdict = _exclude_oversized_pod(source, limits, pods.requests) or Insufficient(
-                resource=resource, source_limit=True
-            )
-            verdicts = verdicts | {target: verdict}
-        return verdicts
+            can_grow = any(each == target for each, _ in self.state.inventory.prospects.pools)
+            if can_grow or not isinstance(verdicts[target], Excluded):
+                oversized = _exclude_oversized_pod(source, limits[target], requests)
+                changed[target] = oversized or Insufficient(resource=resource, source_limit=True)
+        return changed
 
     def add_group_verdicts(self, proxy: Proxy, verdicts: VerdictsByCluster) -> VerdictsByCluster:
         """Return a member's verdicts, changed for the targets whose limit keeps its gang out."""
         for target, limits in self.get_limits(proxy.source).items():
             if isinstance(verdicts[target], Fits | GroupTooLarge):
-                total = sum_gang_requests(self._state, proxy, target)
+                total = sum_gang_requests(self.state, proxy, target)
                 if name := _find_exceeded(limits, total, self.get_used(proxy.source, target)):
                     verdicts = verdicts | {target: Insufficient(resource=name, source_limit=True)}
         return verdicts
 
 
-class LimitedGangCapacity:
-    """A `GangCapacity` that offers only the part of another that the source's limits allow.
+def watch_limit(source: str, target: str) -> Hint:
+    """Return the hint that changes when a source frees a part of its limits in a target."""
+    return Hint(_count_releases, (source, target))
 
-    `resolve` applies a cluster's RuntimeClass to pods.
-    """
 
-    def __init__(
-        self,
-        capacity: GangCapacity[EquivalenceClass],
-        limits: SourceLimits,
-        resolve: Callable[[EquivalenceClass, str], EquivalenceClass],
-    ) -> None:
-        self._capacity = capacity
-        self._limits = limits
-        self._resolve = resolve
-
-    def count_replicas(self, shape: EquivalenceClass, cluster: str) -> int:
-        """Return how many more pods of an equivalence class fit in a cluster."""
-        return min(
-            self._count_allowed(shape, cluster), self._capacity.count_replicas(shape, cluster)
-        )
-
-    def choose_cluster(self, shape: EquivalenceClass, clusters: Sequence[str]) -> str:
-        """Return the cluster that the policy chooses for one pod, or "" if the pod fits in none."""
-        allowed = [name for name in clusters if self._count_allowed(shape, name)]
-        return self._capacity.choose_cluster(shape, allowed)
-
-    def book(self, shape: EquivalenceClass, cluster: str) -> str:
-        """Book capacity for one pod in a cluster where it fits, and return the node's name."""
-        self._limits.book(shape.key.source, cluster, self._resolve(shape, cluster).requests)
-        return self._capacity.book(shape, cluster)
-
-    def cancel_booking(self, shape: EquivalenceClass, cluster: str, node: str) -> None:
-        """Cancel the booking for one pod on a node."""
-        self._limits.book(shape.key.source, cluster, self._resolve(shape, cluster).requests, -1)
-        self._capacity.cancel_booking(shape, cluster, node)
-
-    def _count_allowed(self, shape: EquivalenceClass, cluster: str) -> int:
-        requests = self._resolve(shape, cluster).requests
-        return self._limits.count_replicas(shape.key.source, cluster, requests)[0]
+def _count_releases(fleet: FleetView, source: str, target: str) -> int:
+    return fleet.running.placed.releases[source, target]
 
 
 def sum_gang_requests(state: State, proxy: Proxy, target: str) -> Counter[str]:
@@ -195,28 +173,8 @@ def sum_gang_requests(state: State, proxy: Proxy, target: str) -> Counter[str]:
             together = [state.backlog.proxies[uid] for *_, uid in members.waiting[:count]]
     total: Counter[str] = Counter()
     for each in together:
-        _add_pod(total, resolve_runtime_class(state, each, target).requests)
+        add_pod_requests(total, resolve_runtime_class(state, each, target).requests)
     return total
-
-
-def list_closed_pools(state: State, source: str) -> tuple[str, ...]:
-    """Return the `POOL_LABEL` values of the node pools that may not scale up for a source."""
-    return tuple(
-        format_pool_label(cluster, name)
-        for cluster, name in sorted(state.inventory.prospects.pools)
-        if not get_source_rule(state, cluster, source).allows_scale_up(name)
-    )
-
-
-def list_closed_pools_that_fit(state: State, proxy: Proxy, target: str) -> Iterable[str]:
-    """Return the node pools of a target that could run a pod, but are closed to its source."""
-    rule = get_source_rule(state, target, proxy.source)
-    proxy = resolve_runtime_class(state, proxy, target)
-    for (cluster, name), pool in sorted(state.inventory.prospects.pools.items()):
-        if cluster == target and not rule.allows_scale_up(name):
-            node = build_prospective_node(cluster, pool.seen, "")
-            if fits_empty_node(proxy.requests, proxy.constraints, node):
-                yield name
 
 
 def _exclude_oversized_pod(source: str, limits: Resources, requests: Resources) -> Excluded | None:
@@ -235,10 +193,3 @@ def _find_exceeded(limits: Resources, requests: Counter[str], used: Counter[str]
         name for name in limits if requests[name] and requests[name] + used[name] > limits[name]
     )
     return min(exceeded, default="")
-
-
-def _add_pod(total: Counter[str], requests: Resources, count: int = 1) -> None:
-    for name, amount in requests.items():
-        if name != PODS:
-            total[name] += count * amount
-    total[PODS] += count

@@ -12,29 +12,31 @@ replica may run. The scheduler tries the scopes from the narrowest to the widest
 
 A preferred rule becomes a preferred node affinity for the domains with the fewest replicas.
 
-The result is a variant of the pod's equivalence class with ordinary back-offs and node affinity.
-Scoring, preemption and scale-up therefore need no knowledge of these rules. Members of a pod group
-are placed by the rules of their group instead.
+The result is a variant of the pod's equivalence class that skips clusters and has a node affinity.
+Scoring, preemption and scale-up therefore need no knowledge of these rules. For an inferred group,
+the rules choose the cluster of the whole group. Gangs are exempt, and the webhook warns about that.
 """
 
 from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice, product
 from typing import Final, NamedTuple
 
 import msgspec
 
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.node_filter import add_required_affinity_term
+from mcs.decisions.constraints.constraint import Constraint, FleetView, Hint, PodBooking
+from mcs.decisions.constraints.hints import NODE_PROPERTIES
 from mcs.decisions.constraints.topology_domains import (
     DomainMap,
     Replica,
     ReplicaCounts,
     locate_replica,
 )
-from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
 from mcs.events.constraints import (
     MAX_TOPOLOGY_RULES,
     Constraints,
@@ -45,15 +47,13 @@ from mcs.events.constraints import (
 )
 from mcs.events.decisions import Excluded, Exclusion, Fits
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey, VerdictsByCluster
-from mcs.projections.proxy import Proxy
-from mcs.projections.replicas import ReplicaSetKey, list_replica_set_keys
-from mcs.projections.state import State
-from mcs.quantities import MAX_AMOUNT
+from mcs.projections.replicas import ReplicaSetKey
 
 MAX_VARIANTS: Final = 32
 """The most combinations of scopes that are tried for one pod before the widest combination."""
 
-_encoder: Final = msgspec.json.Encoder(order="sorted")
+
+_MAX_CACHED_DOMAINS: Final = 1000
 
 
 class Scope(NamedTuple):
@@ -76,28 +76,41 @@ class _AppliedRule(NamedTuple):
     counts: ReplicaCounts
 
 
-class TopologyPlanner:
+class _DomainCache(dict[object, DomainMap]):
+    """The domains for each topology key and set of node constraints."""
+
+
+class TopologyConstraint(Constraint):
     """The evaluator of topology rules for one cycle, which also counts the cycle's placements."""
 
-    def __init__(self, state: State, selection: ClusterSelector) -> None:
-        self._state = state
-        self._selection = selection
+    def __init__(self, fleet: FleetView) -> None:
+        super().__init__(fleet)
+        self._unbooked: dict[ReplicaSetKey, list[Replica]] = defaultdict(list)
         self._applied: dict[object, list[_AppliedRule]] = {}
         self._counts: dict[ReplicaSetKey, list[ReplicaCounts]] = defaultdict(list)
         self._replicas: dict[ReplicaSetKey, list[Replica]] = {}
         # Other caches use an equivalence class by identity, so equal variants share one object.
-        self._variants: dict[EquivalenceKey, EquivalenceClass] = {}
+        self._variants: dict[object, EquivalenceClass] = {}
 
-    def list_variants(self, pods: EquivalenceClass) -> Iterator[EquivalenceClass]:
-        """Yield variants of an equivalence class that satisfy its rules, from best to worst.
+    def applies_to(self, pods: EquivalenceClass) -> bool:
+        """Return whether the pods have topology rules."""
+        return bool(pods.constraints.topology)
 
-        Place the next pod as the first variant that fits, and then call `count_placement`.
-        """
+    def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
+        """Return the hints for the domains, and for the other replicas."""
+        return NODE_PROPERTIES, *self.list_booking_hints(pods)
+
+    def list_booking_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
+        """Return the hints for the other replicas, because a placement can lower their skew."""
+        return [Hint(_count_changes, (rule.selector,)) for rule in pods.constraints.topology]
+
+    def list_stages(self, pods: EquivalenceClass) -> Iterator[EquivalenceClass]:
+        """Yield variants of an equivalence class that satisfy its rules, from best to worst."""
         applied = self._apply_rules(pods)
         if not applied:
             yield pods
             return
-        allowed = frozenset(self._selection.list_allowed_clusters(pods))
+        allowed = frozenset(self.fleet.list_allowed_clusters(pods))
         scopes = [_list_scopes(each, pods.key, allowed) for each in applied if not each.rule.weight]
         preferences = self._build_preferences(pods, applied)
         widest = tuple(each[-1] for each in scopes)
@@ -105,32 +118,44 @@ class TopologyPlanner:
             if clusters := allowed.intersection(*(scope.clusters for scope in combination)):
                 yield self._build_variant(pods, allowed - clusters, combination, preferences)
 
-    def count_placement(self, proxy: Proxy, choice: NodeChoice) -> None:
-        """Count a pod that this cycle has placed as a replica."""
-        replica = Replica(choice.target, choice.node)
-        for key in list_replica_set_keys(proxy):
+    def book(self, booking: PodBooking) -> None:
+        """Count a pod as a replica."""
+        for key in self._list_keys(booking):
+            replica = _pop_replica(self._unbooked[key], booking.node) or Replica(*booking.node)
             self._list_replicas(key).append(replica)
             for counts in self._counts[key]:
                 counts.add(replica)
 
-    def add_exclusions(
-        self, pods: EquivalenceClass, verdicts: VerdictsByCluster
-    ) -> VerdictsByCluster:
+    def unbook(self, booking: PodBooking) -> None:
+        """Stop counting a pod as a replica."""
+        for key in self._list_keys(booking):
+            if replica := _pop_replica(self._list_replicas(key), booking.node):
+                self._unbooked[key].append(replica)
+                self._applied.clear()
+                self._counts.clear()
+
+    def _list_keys(self, booking: PodBooking) -> set[ReplicaSetKey]:
+        if booking.is_joint and not self.state.features.topology_everywhere:
+            return set()
+        key, rules = booking.pods.key, booking.pods.original.constraints.topology
+        return {(key.source, key.namespace, rule.selector) for rule in rules if rule.selector}
+
+    def explain(self, pods: EquivalenceClass, verdicts: VerdictsByCluster) -> VerdictsByCluster:
         """Return the verdicts on waiting pods, including the clusters that their rules exclude."""
         required = [each for each in self._apply_rules(pods) if not each.rule.weight]
         if not required:
             return verdicts
         result, source = dict(verdicts), pods.key.source
-        allowed = frozenset(self._selection.list_allowed_clusters(pods))
+        allowed = frozenset(self.fleet.list_allowed_clusters(pods))
         for each in required:
             scope = _list_scopes(each, pods.key, allowed)[-1]
             excluded = Excluded(reason=Exclusion.POD_TOPOLOGY, detail=each.rule.key)
             result |= dict.fromkeys(allowed - scope.clusters, excluded)
-            if scope.requirement is not None:
+            fitting = [name for name in scope.clusters & result.keys() if result[name] == Fits()]
+            if fitting and scope.requirement is not None:
                 variant = self._build_variant(pods, frozenset(), (scope,), ())
-                restricted = self._selection.get_verdicts(variant)
-                fitting = [name for name in scope.clusters if result[name] == Fits()]
-                result |= {name: excluded for name in fitting if restricted[name] != Fits()}
+                with_room = self.fleet.score_clusters(variant)
+                result |= {name: excluded for name in fitting if name not in with_room}
         for each in required:
             if source in result and _conflicts_with_remote_replica(each, pods.key):
                 result[source] = Excluded(reason=Exclusion.REMOTE_REPLICA, detail=each.rule.key)
@@ -139,7 +164,7 @@ class TopologyPlanner:
     def _apply_rules(self, pods: EquivalenceClass) -> Sequence[_AppliedRule]:
         """Return the rules of an equivalence class. The last rule is the first to be widened."""
         key, rules = pods.key, pods.constraints.topology
-        if not rules or key.group or key.problem:
+        if not rules or key.problem or (key.group and not self._chooses_for_group(key)):
             return ()
         cache_key = (key.source, key.namespace, key.shape, key.needs)
         if cache_key not in self._applied:
@@ -150,12 +175,30 @@ class TopologyPlanner:
             )
         return self._applied[cache_key]
 
-    def _apply_rule(self, pods: EquivalenceClass, rule: TopologyRule) -> _AppliedRule:
-        def get_constraints(cluster: str) -> Constraints:
-            return _remove_rules(self._selection.runtime_classes.resolve(pods, cluster).constraints)
+    def _chooses_for_group(self, pods: EquivalenceKey) -> bool:
+        """Return whether the pods belong to an inferred group that has no cluster yet."""
+        if pods.led or not self.state.features.topology_everywhere:
+            return False
+        name, _, run = pods.group.rpartition("/")
+        members = self.state.backlog.queue.groups.get((pods.source, pods.namespace, name, int(run)))
+        return members is not None and members.is_inferred
 
-        domains = DomainMap(self._selection, get_constraints, rule.key)
-        counts = ReplicaCounts(self._state, pods.key.source, rule, domains)
+    def _get_domains(self, pods: EquivalenceClass, key: str) -> DomainMap:
+        fleet = self.fleet
+        variants = [fleet.adapt(pods, cluster) for cluster in fleet.clusters]
+        plain = {each: _remove_rules(each.constraints) for each in set(variants)}
+        encoded = {each: msgspec.json.encode(value) for each, value in plain.items()}
+        cache = fleet.scores.get_cache(_DomainCache, fleet.read_hint(NODE_PROPERTIES))
+        cache_key = key, *map(encoded.get, variants)
+        if cache_key not in cache:
+            if len(cache) >= _MAX_CACHED_DOMAINS:
+                cache.clear()
+            cache[cache_key] = DomainMap(fleet, [plain[each] for each in variants], key)
+        return cache[cache_key]
+
+    def _apply_rule(self, pods: EquivalenceClass, rule: TopologyRule) -> _AppliedRule:
+        domains = self._get_domains(pods, rule.key)
+        counts = ReplicaCounts(self.state, pods.key.source, rule, domains)
         key = (pods.key.source, pods.key.namespace, rule.selector)
         for replica in self._list_replicas(key):
             counts.add(replica)
@@ -164,9 +207,9 @@ class TopologyPlanner:
 
     def _list_replicas(self, key: ReplicaSetKey) -> list[Replica]:
         if key not in self._replicas:
-            backlog = self._state.backlog
+            backlog = self.state.backlog
             proxies = (backlog.proxies[uid] for uid in backlog.replicas.uids.get(key, ()))
-            located = (locate_replica(self._state, proxy) for proxy in proxies)
+            located = (locate_replica(self.state, proxy) for proxy in proxies)
             self._replicas[key] = [each for each in located if each is not None]
         return self._replicas[key]
 
@@ -175,7 +218,7 @@ class TopologyPlanner:
     ) -> tuple[Preference, ...]:
         """Return a preference for the emptiest domains with room, for each preferred rule."""
         preferred = [each for each in applied if each.rule.weight and each.counts.by_domain]
-        with_room = self._selection.score_clusters(pods) if preferred else {}
+        with_room = self.fleet.score_clusters(pods) if preferred else {}
         preferences = []
         for rule, domains, counts in preferred:
             values = frozenset().union(*(domains.by_cluster[cluster] for cluster in with_room))
@@ -198,16 +241,21 @@ class TopologyPlanner:
             constraints = add_required_affinity_term(constraints, term)
         preferred = (*pods.constraints.preferred, *preferences)
         constraints = msgspec.structs.replace(constraints, preferred=preferred)
-        # A back-off ends early if an object changes after its sequence. Use the highest possible
-        # sequence to prevent that.
-        blocked = ((cluster, "", MAX_AMOUNT) for cluster in sorted(excluded))
-        key = pods.key._replace(
-            shape=_encoder.encode((pods.requests, constraints)),
-            blocked=(*pods.key.blocked, *blocked),
-        )
-        if key not in self._variants:
-            self._variants[key] = EquivalenceClass(key, pods.requests, constraints)
-        return self._variants[key]
+        variant = pods.reshape(pods.requests, constraints).skip_clusters(excluded)
+        return self._variants.setdefault((pods.original, variant.key), variant)
+
+
+def _count_changes(fleet: FleetView, selector: str) -> int:
+    return fleet.state.backlog.replicas.changes.get(selector)
+
+
+def _pop_replica(replicas: list[Replica], node: NodeChoice) -> Replica | None:
+    """Remove and return a replica on a node, preferably one that cannot start."""
+    on_node = (each for each in replicas if (each.cluster, each.node) == node)
+    replica = min(on_node, key=lambda each: (each.deleting, each.stays), default=None)
+    if replica is not None:
+        replicas.remove(replica)
+    return replica
 
 
 def _rank_rule(applied: _AppliedRule) -> float:
@@ -290,7 +338,7 @@ def _find_clusters_to_join(counts: ReplicaCounts, pods: EquivalenceKey) -> set[s
     Replicas that cannot start do not keep the pod in a cluster where it has already failed.
     Otherwise, the replicas could keep each other in a cluster that can run none of them.
     """
-    failed = {*pods.tried, *(cluster for cluster, *_ in pods.blocked)}
+    failed = {*pods.tried, *pods.skipped, *(cluster for cluster, *_ in pods.blocked)}
     return counts.settled or counts.clusters - failed
 
 

@@ -7,10 +7,10 @@ labels of their cluster, so the same code handles node labels and cluster labels
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.constraints.constraint import FleetView
 from mcs.events.constraints import Constraints, TopologyRule
 from mcs.projections.nodes import NodeState, get_label_choices
 from mcs.projections.proxy import Proxy
@@ -66,15 +66,12 @@ class DomainMap:
         is_too_fine: Whether a cluster has more than `MAX_DOMAINS_PER_CLUSTER` domains.
     """
 
-    def __init__(
-        self, selection: ClusterSelector, get_constraints: Callable[[str], Constraints], key: str
-    ) -> None:
+    def __init__(self, fleet: FleetView, by_cluster: Sequence[Constraints], key: str) -> None:
         self.by_cluster: dict[str, frozenset[str]] = {}
         self.unknown: set[str] = set()
-        growth = selection.scale_up_selector
-        for cluster in selection.filter.clusters:
-            constraints = get_constraints(cluster)
-            real = selection.scores.list_node_examples(constraints, cluster)
+        growth = fleet.prospective
+        for cluster, constraints in zip(fleet.clusters, by_cluster, strict=True):
+            real = fleet.scores.list_node_examples(constraints, cluster)
             new = growth.scores.list_node_examples(constraints, cluster) if growth else []
             values = (value for node in (*real, *new) for value in _list_values(node, key))
             self.by_cluster[cluster] = frozenset(values)

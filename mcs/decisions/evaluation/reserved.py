@@ -11,20 +11,22 @@ does not honor a reservation in these cases:
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, NamedTuple
 
 import msgspec
+import numpy as np
 
 from mcs.decisions.capacity.node_fit import count_replicas
 from mcs.decisions.capacity.scale_up import get_log_time_unix_s
-from mcs.decisions.capacity.scores import ClusterScores
-from mcs.decisions.constraints.runtime_classes import RuntimeClassResolver
+from mcs.decisions.capacity.shapes import PassFlags
+from mcs.decisions.constraints.constraint import FleetView
 from mcs.decisions.constraints.source_limits import SourceLimits
+from mcs.decisions.queue.order import PodQueue, Rank
 from mcs.events.decisions import GroupTooLarge, Insufficient, NodesReserved, ReservedNode
 from mcs.projections.equivalence import (
     EquivalenceClass,
-    QueueOrder,
     VerdictsByCluster,
     round_up_deadline,
 )
@@ -70,7 +72,7 @@ def list_booked_nodes(state: State, holder: Proxy) -> list[tuple[str, str]]:
 class HeldReservation(NamedTuple):
     """The reservation of a pod that is still waiting."""
 
-    order: QueueOrder
+    rank: Rank
     holder: Proxy
     event: NodesReserved
 
@@ -85,42 +87,47 @@ class ReservedCapacity:
     """The node reservations during one cycle, and which of them the current pod must honor.
 
     Args:
-        state: The state to read.
-        scores: The capacity from which honored reservations are subtracted.
+        fleet: The capacity from which honored reservations are subtracted.
+        queue: The order of the waiting pods.
         limits: The limits against which honored reservations count.
         on_release: The function to call when capacity has become free again.
 
     Attributes:
         held: The reservations of the waiting pods, by the holder's UID.
         starting: The cluster and node of each holder that is placed, but not bound yet.
-        nodes: The cluster and name of each node with an honored reservation.
+        nodes: The number of honored reservations on each node that has any, by cluster and name.
+        is_unreserved: For each row of the capacity, whether its node is not in `nodes`.
     """
 
     def __init__(
         self,
-        state: State,
-        scores: ClusterScores,
+        fleet: FleetView,
+        queue: PodQueue,
         limits: SourceLimits,
         on_release: Callable[[], None],
     ) -> None:
         self.held: dict[str, HeldReservation] = {}
         self.starting: set[tuple[str, str]] = set()
-        self.nodes: set[tuple[str, str]] = set()
-        self._state = state
-        self._scores = scores
+        self.nodes: Counter[tuple[str, str]] = Counter()
+        self.is_unreserved: PassFlags = np.ones(len(fleet.scores.columns.nodes), np.bool_)
+        self._fleet = fleet
+        self._state = state = fleet.state
+        self._scores = fleet.scores
+        self._queue = queue
         self._limits = limits
         self._on_release = on_release
         self._honored: dict[str, NodesReserved] = {}
         self._avoided: dict[object, list[str]] = {}
         # The names of the nodes of each honored reservation, by cluster and by the holder's UID.
         self._names: dict[str, dict[str, list[str]]] = {}
-        self._resolve = RuntimeClassResolver(state).resolve
         for uid, event in state.node_reservations.items():
             holder = state.backlog.proxies.get(uid)
             if holder is None or not state.policy.reserve_after_s:
                 continue
             if holder.is_awaiting_placement:
-                self.held[uid] = HeldReservation(holder.queue_sort_key, holder, event)
+                self.held[uid] = HeldReservation(
+                    queue.get_rank(holder.queue_sort_key), holder, event
+                )
             else:
                 self.starting.update(list_booked_nodes(state, holder))
 
@@ -138,13 +145,11 @@ class ReservedCapacity:
                 self._honored[uid] = event
                 self._subtract(event, 1)
 
-    def list_blocking(self, pods: EquivalenceClass, cluster: str) -> list[NodesReserved]:
-        """Return the honored reservations on the nodes of a cluster that would suit these pods."""
-        return [
-            self._honored[uid]
-            for uid, names in sorted(self._names.get(cluster, {}).items())
-            if self._select_suitable(pods, cluster, names)
-        ]
+    def find_blocking(self, pods: EquivalenceClass, cluster: str) -> Iterator[NodesReserved]:
+        """Yield the honored reservations on the nodes of a cluster that would suit these pods."""
+        for uid, names in sorted(self._names.get(cluster, {}).items()):
+            if self._select_suitable(pods, cluster, names):
+                yield self._honored[uid]
 
     def mark_verdicts(
         self, pods: EquivalenceClass, verdicts: VerdictsByCluster
@@ -157,7 +162,7 @@ class ReservedCapacity:
     ) -> VerdictsByCluster:
         """Set `reserved` like `mark_verdicts`, but only for the source if many pods wait.
 
-        Each change of the flag costs one event for each waiting pod. The flag for the source keeps
+        Each change of the flag costs an event for each waiting class. The flag for the source keeps
         the source's own scheduler from binding the pod. For other clusters, it only informs users.
 
         Args:
@@ -166,7 +171,7 @@ class ReservedCapacity:
             verdicts: The verdicts without marks.
             waiting_count: The number of pods that wait in the federation.
         """
-        recorded = proxy.deferred or {}
+        recorded = self._state.backlog.get_recorded_verdicts(proxy)
         clusters = (
             cluster
             for cluster in self._names
@@ -183,16 +188,16 @@ class ReservedCapacity:
             cluster: msgspec.structs.replace(verdict, reserved=True)
             for cluster in clusters
             if isinstance(verdict := verdicts.get(cluster), Insufficient | GroupTooLarge)
-            and self.list_blocking(pods, cluster)
+            and any(self.find_blocking(pods, cluster))
         }
         return verdicts | marked if marked else verdicts
 
     def list_nodes_to_avoid(self, pods: EquivalenceClass, cluster: str) -> list[str]:
         """Return the reserved nodes of a cluster that suit these pods, those with room first."""
-        key = (pods.key.shape, pods.key.needs, cluster, len(self.starting))
+        key = (self._fleet.adapt(pods, cluster).key.shape, cluster, len(self.starting))
         if key not in self._avoided:
             inventory = self._state.inventory
-            requests = self._resolve(pods, cluster).requests
+            requests = self._fleet.adapt(pods, cluster).requests
 
             def is_full(name: str) -> bool:
                 used = inventory.get_used(cluster, name)
@@ -202,7 +207,7 @@ class ReservedCapacity:
 
             names = (
                 name
-                for each, name in self.nodes | self.starting
+                for each, name in self.nodes.keys() | self.starting
                 if each == cluster and len(name) <= MAX_NODE_NAME_LENGTH
             )
             suitable = self._select_suitable(pods, cluster, names)
@@ -219,11 +224,12 @@ class ReservedCapacity:
             # One tick covers the rounding of the clock, and another the creation of the delegate.
             starts_s = get_reservation_time_s(self._state) + 2 * get_tick_s(self._state)
             ends_s = starts_s + round_up_deadline(proxy.deadline_s)
+        rank = self._queue.get_rank(order)
         for held in self.held.values():
             is_member = members is not None and held.holder.uid in members.declared
             is_own = is_member and held.is_for_gang
             ends_in_time = ends_s is not None and ends_s <= held.event.start_by_s
-            if held.order < order and not (is_own or ends_in_time):
+            if held.rank < rank and not (is_own or ends_in_time):
                 yield held.event
 
     def _subtract(self, event: NodesReserved, sign: int) -> None:
@@ -234,26 +240,31 @@ class ReservedCapacity:
             # The following call adds one pod slot by itself.
             requests[PODS] = node.requests.get(PODS, 1) - 1
             self._scores.book(node.cluster, node.name, requests, sign)
-            self._limits.book(event.source, node.cluster, requests, sign)
+            self._limits.add_usage(event.source, node.cluster, requests, sign)
             # A limit counts one pod for each call, whatever the requests say.
-            self._limits.book(event.source, node.cluster, {}, sign * requests[PODS])
+            self._limits.add_usage(event.source, node.cluster, {}, sign * requests[PODS])
         if sign > 0:
             for node in event.nodes:
                 self._names.setdefault(node.cluster, {}).setdefault(event.uid, []).append(node.name)
+                self.nodes[node.cluster, node.name] += 1
         else:
-            for by_uid in self._names.values():
-                by_uid.pop(event.uid, None)
-        self.nodes = {
-            (node.cluster, node.name) for each in self._honored.values() for node in each.nodes
-        }
+            for node in event.nodes:
+                self._names[node.cluster].pop(event.uid, None)
+                self.nodes[node.cluster, node.name] -= 1
+                if not self.nodes[node.cluster, node.name]:
+                    del self.nodes[node.cluster, node.name]
+
+        for node in event.nodes:
+            if (row := self._scores.columns.find_row(node.cluster, node.name)) is not None:
+                self.is_unreserved[row] = (node.cluster, node.name) not in self.nodes
 
     def _exists(self, node: ReservedNode) -> bool:
         nodes = self._state.inventory.nodes.get(node.cluster, {})
-        return node.name in nodes and node.cluster in self._scores.clusters
+        return node.name in nodes and node.cluster in self._scores.columns.numbers
 
     def _select_suitable(
         self, pods: EquivalenceClass, cluster: str, names: Iterable[str]
     ) -> list[str]:
-        pods = self._resolve(pods, cluster)
+        pods = self._fleet.adapt(pods, cluster)
         shape = self._scores.get_shape_capacity(pods.requests, pods.constraints, pods.key.shape)
         return self._scores.select_suitable_nodes(shape, cluster, names)

@@ -3,9 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Protocol
 
-from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.decisions.capacity.node_chooser import NodeChoice
+from mcs.decisions.evaluation.evaluator import Evaluator
+from mcs.decisions.groups.gang_placement import GangCapacity
+from mcs.decisions.policies.candidates import Column
 from mcs.projections.equivalence import EquivalenceClass
+
+
+class GroupCapacity(GangCapacity[EquivalenceClass], Protocol):
+    """A `GangCapacity` that can also count in all clusters at once."""
+
+    def count_at_most(self, shape: EquivalenceClass) -> Column:
+        """Return an upper bound of `count_replicas` for each allowed cluster."""
 
 
 class FreeGangCapacity:
@@ -18,28 +29,35 @@ class FreeGangCapacity:
     adds as many nodes as the members really need.
 
     Args:
-        selection: The selector that holds the bookings.
+        evaluator: The evaluator that holds the bookings.
         grows: Whether clusters may scale up.
         taken: The conflict and the node of each member that is already placed.
     """
 
     def __init__(
         self,
-        selection: ClusterSelector,
+        evaluator: Evaluator,
         *,
         grows: bool,
         taken: Iterable[tuple[str, NodeChoice]] = (),
     ) -> None:
-        self._selection = selection
-        self._growth = selection.scale_up_selector if grows else None
+        self._evaluator = evaluator
+        self._grows = grows and evaluator.prospective is not None
         self._taken = set(taken)
+
+    def count_at_most(self, shape: EquivalenceClass) -> Column:
+        """Return how many more pods fit in each allowed cluster if no members conflict."""
+        counts = self._evaluator.count_fitting(shape)
+        return counts + self._evaluator.count_fitting(shape, grows=True) if self._grows else counts
 
     def count_replicas(self, shape: EquivalenceClass, cluster: str) -> int:
         """Return how many more pods of an equivalence class fit in a cluster."""
-        count = self._selection.count_replicas(shape, cluster)
+        count = self._evaluator.compute_class_fit(shape, cluster).total
         if shape.key.conflict and count > 0:
             count = min(count, len(self._list_unshared_nodes(shape, cluster)))
-        return count + (self._growth.count_replicas(shape, cluster) if self._growth else 0)
+        if self._grows:
+            count += self._evaluator.compute_class_fit(shape, cluster, grows=True).total
+        return count
 
     def choose_cluster(self, shape: EquivalenceClass, clusters: Sequence[str]) -> str:
         """Return the cluster that the policy chooses for one pod, or "" if the pod fits in none."""
@@ -48,35 +66,55 @@ class FreeGangCapacity:
             for name in clusters
             if not shape.key.conflict or self._list_unshared_nodes(shape, name)
         )
-        choice = self._selection.choose(shape, with_room)
-        if choice is None and self._growth is not None:
-            choice = self._growth.choose(shape, tuple(clusters))
+        choice = self._evaluator.choose(shape, with_room)
+        if choice is None and self._grows:
+            choice = self._evaluator.choose(shape, clusters, grows=True)
         return choice.target if choice is not None else ""
 
     def book(self, shape: EquivalenceClass, cluster: str) -> str:
         """Book capacity for one pod in a cluster where it fits, and return the node's name."""
-        shape = self._selection.runtime_classes.resolve(shape, cluster)
-        node = self._selection.compute_class_fit(shape, cluster).node
+        node = self._evaluator.compute_class_fit(shape, cluster).node
         if node and shape.key.conflict:
             node = next(iter(self._list_unshared_nodes(shape, cluster)), "")
             self._taken.add((shape.key.conflict, NodeChoice(cluster, node)))
         if not node:
-            assert self._growth is not None, "the caller must choose a cluster where the pod fits"
-            node = self._growth.compute_class_fit(shape, cluster).node
-        self._selection.book(NodeChoice(cluster, node), shape.requests)
+            assert self._grows, "the caller must choose a cluster where the pod fits"
+            node = self._evaluator.compute_class_fit(shape, cluster, grows=True).node
+        self._evaluator.book(shape, NodeChoice(cluster, node), is_joint=True)
         return node
 
     def cancel_booking(self, shape: EquivalenceClass, cluster: str, node: str) -> None:
         """Cancel the booking for one pod on a node."""
-        shape = self._selection.runtime_classes.resolve(shape, cluster)
         self._taken.discard((shape.key.conflict, NodeChoice(cluster, node)))
-        self._selection.cancel_booking(NodeChoice(cluster, node), shape.requests)
+        self._evaluator.unbook(shape, NodeChoice(cluster, node), is_joint=True)
 
     def _list_unshared_nodes(self, shape: EquivalenceClass, cluster: str) -> list[str]:
         """Return the real nodes with room for a pod that no conflicting member has taken."""
-        shape = self._selection.runtime_classes.resolve(shape, cluster)
-        nodes = self._selection.scores.list_nodes_with_room(
+        shape = self._evaluator.adapt(shape, cluster)
+        nodes = self._evaluator.scores.list_nodes_with_room(
             shape.requests, shape.constraints, cluster
         )
         # A plain tuple equals the `NodeChoice` with the same items, and is faster to create.
         return [name for name in nodes if (shape.key.conflict, (cluster, name)) not in self._taken]
+
+
+class ConstrainedGangCapacity:
+    """A `GangCapacity` that offers only the part of another that the constraints allow."""
+
+    def __init__(self, evaluator: Evaluator, capacity: GangCapacity[EquivalenceClass]) -> None:
+        self._evaluator = evaluator
+        self._capacity = capacity
+        self._numbers = evaluator.scores.columns.numbers
+        self.book = capacity.book
+        self.cancel_booking = capacity.cancel_booking
+
+    def count_replicas(self, shape: EquivalenceClass, cluster: str) -> int:
+        """Return how many more pods of an equivalence class fit in a cluster."""
+        allowed = int(self._evaluator.count_allowed(shape)[self._numbers[cluster]])
+        return min(allowed, self._capacity.count_replicas(shape, cluster))
+
+    def choose_cluster(self, shape: EquivalenceClass, clusters: Sequence[str]) -> str:
+        """Return the cluster that the policy chooses for one pod, or "" if the pod fits in none."""
+        is_open = self._evaluator.get_open_flags(shape)
+        allowed = [name for name in clusters if is_open[self._numbers[name]]]
+        return self._capacity.choose_cluster(shape, allowed)

@@ -25,7 +25,7 @@ import msgspec
 
 from mcs.decisions.capacity.scale_up import get_scale_up_timeout_s
 from mcs.decisions.cycle_budget import CycleBudget
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.groups.gang_capacity import FreeGangCapacity
 from mcs.decisions.groups.gang_scheduling import (
     book_in_other_cluster,
@@ -69,7 +69,7 @@ class StartingGang(NamedTuple):
 
 
 def end_failed_gang_starts(
-    state: State, selection: ClusterSelector, budget: CycleBudget
+    state: State, evaluator: Evaluator, budget: CycleBudget
 ) -> set[GroupKey] | None:
     """Withdraw the gangs that cannot start as a whole.
 
@@ -86,7 +86,7 @@ def end_failed_gang_starts(
         if gang.is_complete:
             events = _cancel_evictions(gang)
         elif any(each.started for each in gang.active):
-            events = _end_partial_start(state, selection, gang)
+            events = _end_partial_start(state, evaluator, gang)
         else:
             events = _end_incomplete_start(gang)
         # A withdrawal is larger than a placement, so the withdrawals of a very large gang may need
@@ -158,7 +158,7 @@ def _end_incomplete_start(gang: StartingGang) -> list[PlacementWithdrawn]:
 
 
 def _end_partial_start(
-    state: State, selection: ClusterSelector, gang: StartingGang
+    state: State, evaluator: Evaluator, gang: StartingGang
 ) -> list[PlacementWithdrawn]:
     """Withdraw and evict a gang of which some members run, once another member is overdue."""
     # If the evictions were already decided, a PodDisruptionBudget may be delaying them. The other
@@ -175,7 +175,7 @@ def _end_partial_start(
     overdue = _find_overdue(state, gang, longest_s)
     if overdue is None:
         overdue = _find_overdue(state, gang, policy.stuck_after_s)
-        if overdue is None or not _can_restart_elsewhere(state, selection, gang, overdue):
+        if overdue is None or not _can_restart_elsewhere(state, evaluator, gang, overdue):
             return []
     # An eviction makes room for a stuck member, which would then start alone. The evictions must
     # therefore wait until the members that can still be withdrawn have left.
@@ -209,7 +209,7 @@ def _find_overdue(
 
 
 def _can_restart_elsewhere(
-    state: State, selection: ClusterSelector, gang: StartingGang, overdue: Placement
+    state: State, evaluator: Evaluator, gang: StartingGang, overdue: Placement
 ) -> bool:
     """Book capacity for a gang in an untried cluster, and return whether the gang fits."""
     declared = gang.members.declared
@@ -220,8 +220,8 @@ def _can_restart_elsewhere(
         return False
     failed = {overdue.target, *state.backlog.proxies[overdue.uid].backoff}
     classes = list(_list_restarted_classes(state, gang.founders))
-    capacities = (FreeGangCapacity(selection, grows=grows) for grows in (False, True))
-    return any(book_in_other_cluster(selection, classes, failed, each) for each in capacities)
+    capacities = (FreeGangCapacity(evaluator, grows=grows) for grows in (False, True))
+    return any(book_in_other_cluster(evaluator, classes, failed, each) for each in capacities)
 
 
 def _list_restarted_classes(

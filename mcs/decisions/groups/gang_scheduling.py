@@ -9,19 +9,24 @@ may spread.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import compress
 from typing import NamedTuple
 
 import msgspec
+import numpy as np
 
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.scale_up import may_scale_up
 from mcs.decisions.constraints.backoff import list_search_stages
-from mcs.decisions.constraints.source_limits import LimitedGangCapacity
-from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
-from mcs.decisions.groups.gang_capacity import FreeGangCapacity
+from mcs.decisions.groups.gang_capacity import (
+    ConstrainedGangCapacity,
+    FreeGangCapacity,
+    GroupCapacity,
+)
 from mcs.decisions.groups.gang_placement import (
-    GangCapacity,
     GangMember,
     MemberPlacement,
     choose_group_cluster,
@@ -58,6 +63,7 @@ class GangOutcome(NamedTuple):
         unsuitable: The clusters to which the `unplaced` members must not go, because the expected
             members of an inferred group could not follow them.
         conflicts: The `Group.conflict` and the node of each placed member, if some are `unplaced`.
+        is_provisional: Whether `group_cluster` was chosen by the capacity that is free right now.
     """
 
     places: dict[str, NodeChoice] = {}
@@ -70,10 +76,11 @@ class GangOutcome(NamedTuple):
     unplaced: tuple[EquivalenceClass, ...] = ()
     unsuitable: Collection[str] = ()
     conflicts: Sequence[tuple[str, NodeChoice]] = ()
+    is_provisional: bool = False
 
 
 def place_group(
-    state: State, selection: ClusterSelector, preemption: PreemptionPlanner, gang: GroupKey
+    state: State, evaluator: Evaluator, preemption: PreemptionPlanner, gang: GroupKey
 ) -> GangOutcome:
     """Evaluate a pod group, and book nodes for its members if it fits.
 
@@ -97,10 +104,10 @@ def place_group(
         if each.seen is not None
     ]
     grows = may_scale_up(state, state.backlog.proxies[waiting[0]])
-    for excluded in list_clusters_to_skip(selection, classes, group_cluster):
-        for capacity in list_capacities(selection, preemption, classes[0], taken, grows=grows):
+    for excluded in list_clusters_to_skip(evaluator, classes, group_cluster):
+        for capacity in list_capacities(evaluator, preemption, classes[0], taken, grows=grows):
             spread = members.may_span_clusters
-            places = book_members(selection, classes, excluded, capacity, spread=spread)
+            places = book_members(evaluator, classes, excluded, capacity, spread=spread)
             if places is not None:
                 chosen = [NodeChoice(place.cluster, place.node) for place in places]
                 booked = dict(zip(waiting[:count], chosen, strict=True))
@@ -111,91 +118,124 @@ def place_group(
 
 
 def list_clusters_to_skip(
-    selection: ClusterSelector, classes: Sequence[EquivalenceClass], group_cluster: str
+    evaluator: Evaluator, classes: Sequence[EquivalenceClass], group_cluster: str
 ) -> Iterator[set[str]]:
-    """Yield the clusters that each stage of the search skips (see `retry_order`)."""
-    clusters = set(selection.filter.clusters)
+    """Yield the clusters that each stage of the search skips (see `constraints.backoff`)."""
+    clusters = set(evaluator.clusters)
     others = clusters - {group_cluster} if group_cluster else set()
     # The members of a gang fail together, so the member with the most failures has a record of all
     # of them.
     oldest = max(classes, key=lambda pods: len(pods.key.tried))
+    # The first member with several stages, such as the leader of a group with a spread constraint,
+    # determines which clusters come first. `book_members` applies the widest stage of all members.
+    stages = (list(evaluator.list_stages(pods))[:-1] for pods in dict.fromkeys(classes))
+    narrower = dict.fromkeys(map(evaluator.list_allowed_clusters, next(filter(None, stages), [])))
     for stage in list_search_stages(oldest):
-        yield (
-            others
-            if stage is oldest
-            else others | (clusters - set(selection.list_allowed_clusters(stage)))
-        )
+        skipped = others
+        if stage is not oldest:
+            skipped = others | (clusters - set(evaluator.list_allowed_clusters(stage)))
+        for allowed in narrower:
+            yield skipped | clusters.difference(allowed)
+        yield skipped
 
 
 def list_capacities(
-    selection: ClusterSelector,
+    evaluator: Evaluator,
     preemption: PreemptionPlanner,
     first: EquivalenceClass,
     taken: Sequence[tuple[str, NodeChoice]],
     *,
     grows: bool,
-) -> Iterator[GangCapacity[EquivalenceClass]]:
+) -> Iterator[GroupCapacity]:
     """Yield the free capacity, and then the capacity after preemption and after scaling up."""
-    yield FreeGangCapacity(selection, grows=False, taken=taken)
+    yield FreeGangCapacity(evaluator, grows=False, taken=taken)
     if preemption.may_preempt(first):
         yield preemption
-    if selection.scale_up_selector and grows:
-        yield FreeGangCapacity(selection, grows=True, taken=taken)
+    if evaluator.prospective and grows:
+        yield FreeGangCapacity(evaluator, grows=True, taken=taken)
 
 
 def book_members(
-    selection: ClusterSelector,
+    evaluator: Evaluator,
     classes: Sequence[EquivalenceClass],
     excluded: Collection[str],
-    capacity: GangCapacity[EquivalenceClass],
+    capacity: GroupCapacity,
     *,
     spread: bool = False,
 ) -> tuple[MemberPlacement, ...] | None:
     """Book nodes for one pod of each class outside the excluded clusters, or return None."""
+    clusters = _list_member_clusters(evaluator, Counter(classes), excluded, capacity, spread=spread)
+    if clusters is None:
+        return None
     conflicts = Counter(pods.key.conflict for pods in classes)
     # The preemption planner does not know which members conflict. At least rule out the clusters
     # that would have too few nodes even if they were empty.
     counts_nodes = isinstance(capacity, PreemptionPlanner) and not spread
 
     def is_allowed(pods: EquivalenceClass, cluster: str) -> bool:
-        if cluster in excluded or not (counts_nodes and pods.key.conflict):
-            return cluster not in excluded
-        constraints = selection.runtime_classes.resolve(pods, cluster).constraints
-        nodes = selection.scores.list_nodes_with_room({}, constraints, cluster)
+        if not (counts_nodes and pods.key.conflict):
+            return True
+        constraints = evaluator.adapt(pods, cluster).constraints
+        nodes = evaluator.scores.list_nodes_with_room({}, constraints, cluster)
         return len(nodes) >= conflicts[pods.key.conflict]
 
     members = {
         pods: GangMember(
             shape=pods,
-            clusters=tuple(n for n in selection.list_allowed_clusters(pods) if is_allowed(pods, n)),
+            clusters=tuple(n for n in clusters[pods] if is_allowed(pods, n)),
             # Kubernetes rejects a request named `pods`, but the log can contain one.
             has_exact_count=PODS not in pods.requests,
         )
         for pods in dict.fromkeys(classes)
     }
-    if selection.limits.is_active:
-        resolve = selection.runtime_classes.resolve
-        capacity = LimitedGangCapacity(capacity, selection.limits, resolve)
     return place_gang(
         [members[pods] for pods in classes],
-        capacity,
+        ConstrainedGangCapacity(evaluator, capacity),
         spread=spread,
-        tries_second_order=selection.features.second_gang_order,
+        tries_second_order=evaluator.features.second_gang_order,
     )
 
 
-def book_in_other_cluster(
-    selection: ClusterSelector,
-    pods: Sequence[EquivalenceClass],
+def _list_member_clusters(
+    evaluator: Evaluator,
+    counts: Mapping[EquivalenceClass, int],
     excluded: Collection[str],
-    capacity: GangCapacity[EquivalenceClass],
+    capacity: GroupCapacity,
+    *,
+    spread: bool,
+) -> dict[EquivalenceClass, list[str]] | None:
+    """Return the clusters that are worth trying for each class, or None if a class cannot fit."""
+    possible, flags = ~evaluator.filter.to_flags(excluded), {}
+    for pods, count in counts.items():
+        stage = evaluator.get_widest_stage(pods) if evaluator.features.topology_everywhere else pods
+        flags[pods] = evaluator.filter_clusters(stage).flags
+        # This check only saves time. Older schedulers counted the saved work against their limits.
+        if evaluator.features.whole_queue:
+            room = np.minimum(capacity.count_at_most(pods), evaluator.count_allowed(pods))
+            room *= flags[pods] & possible
+            if (room.sum() if spread else room.max(initial=0)) < count:
+                return None
+            possible &= spread or room >= count
+    return {pods: list(compress(evaluator.clusters, flags[pods] & possible)) for pods in counts}
+
+
+def book_in_other_cluster(
+    evaluator: Evaluator,
+    classes: Sequence[EquivalenceClass],
+    excluded: Collection[str],
+    capacity: GroupCapacity,
 ) -> str:
-    """Book nodes for all pods in one cluster that is not `excluded`.
+    """Book nodes for one pod of each class in a single cluster that is not `excluded`.
 
     Returns:
         The name of that cluster, or an empty string if the pods fit in no other cluster.
     """
-    places = book_members(selection, pods, excluded, capacity)
+    if evaluator.features.topology_everywhere:
+        variants = {pods: pods.skip_clusters(excluded) for pods in classes}
+        classes = [variants[pods] for pods in classes]
+        if len(classes) == 1:
+            classes = [evaluator.get_widest_stage(classes[0])]
+    places = book_members(evaluator, classes, excluded, capacity)
     return places[0].cluster if places else ""
 
 
@@ -223,7 +263,7 @@ def has_lost_member_before_start(active: Sequence[Placement]) -> bool:
 
 
 def choose_source_without_node(
-    state: State, selection: ClusterSelector, pods: EquivalenceClass, proxy: Proxy
+    state: State, evaluator: Evaluator, pods: EquivalenceClass, proxy: Proxy
 ) -> NodeChoice | None:
     """Return a local placement without a node for a group member that fits nowhere, if allowed.
 
@@ -235,7 +275,7 @@ def choose_source_without_node(
         return None
     if not (proxy.can_be_held and proxy.can_run_locally and may_scale_up(state, proxy)):
         return None
-    is_allowed = proxy.source in selection.list_allowed_clusters(pods)
+    is_allowed = proxy.source in compress(evaluator.clusters, evaluator.get_open_flags(pods))
     return NodeChoice(proxy.source, "") if is_allowed else None
 
 
@@ -243,9 +283,7 @@ def pin_to_group_cluster(pods: EquivalenceClass, cluster: str) -> EquivalenceCla
     """Return a copy of the equivalence class that is pinned to the cluster of its pod group."""
     if not cluster or pods.key.pin:
         return pods
-    return EquivalenceClass(
-        pods.key._replace(pin=cluster, led=True), pods.requests, pods.constraints
-    )
+    return pods.create_variant(pin=cluster, led=True)
 
 
 def mark_group_too_large(reasons: VerdictsByCluster) -> VerdictsByCluster:

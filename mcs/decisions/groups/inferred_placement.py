@@ -24,12 +24,14 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 import msgspec
+import numpy as np
 
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.node_fit import count_replicas, fits_empty_node
 from mcs.decisions.capacity.scale_up import may_scale_up
-from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
-from mcs.decisions.evaluation.refusals import TOO_SMALL
+from mcs.decisions.evaluation.small_clusters import TOO_SMALL
 from mcs.decisions.groups.gang_capacity import FreeGangCapacity
 from mcs.decisions.groups.gang_scheduling import (
     GangOutcome,
@@ -59,7 +61,7 @@ _OWN_RULES: Final = frozenset({Exclusion.NODE_SELECTOR, Exclusion.NODE_AFFINITY}
 
 
 def place_inferred_group(
-    state: State, selection: ClusterSelector, preemption: PreemptionPlanner, members: GroupMembers
+    state: State, evaluator: Evaluator, preemption: PreemptionPlanner, members: GroupMembers
 ) -> GangOutcome:
     """Evaluate an inferred group, and book nodes for its waiting members if they start it."""
     active = list_active_placements(state, members)
@@ -76,16 +78,16 @@ def place_inferred_group(
         return GangOutcome()
     # If the source's autoscaler is already adding a node, no other cluster may add one.
     grows = may_scale_up(state, proxies[0]) and not any(proxy.awaits_node for proxy in proxies)
-    if nodes := _book_nodes(state, selection, preemption, waiting, expected, grows=grows):
+    if nodes := _book_nodes(state, evaluator, preemption, waiting, expected, grows=grows):
         places = {proxy.uid: node for proxy, node in zip(proxies, nodes, strict=True)}
         return GangOutcome(places=places, starts=len(places) > 1)
-    large_enough = _list_large_clusters(state, selection, Counter((*waiting, *expected)))
+    large_enough = _list_large_clusters(state, evaluator, Counter((*waiting, *expected)))
     if not large_enough and not all(proxy.may_wait_locally for proxy in proxies):
-        cluster = _choose_cluster_for_most_members(selection, Counter(waiting))
-        return GangOutcome(group_cluster=cluster)
+        cluster = _choose_cluster_for_most_members(evaluator, Counter(waiting))
+        return GangOutcome(group_cluster=cluster, is_provisional=bool(cluster))
     is_source_too_small = large_enough and proxies[0].source not in large_enough
     awaited = large_enough[0] if is_source_too_small else ""
-    unsuitable = _list_unsuitable_clusters(state, selection, waiting, expected)
+    unsuitable = _list_unsuitable_clusters(state, evaluator, waiting, expected)
     return GangOutcome(
         fits=False, awaited_cluster=awaited, unplaced=tuple(waiting), unsuitable=unsuitable
     )
@@ -117,7 +119,7 @@ def find_inferred_cluster(state: State, members: GroupMembers, active: Sequence[
 
 
 def pin_follower(
-    selection: ClusterSelector, pods: EquivalenceClass, proxy: Proxy, cluster: str
+    evaluator: Evaluator, pods: EquivalenceClass, proxy: Proxy, cluster: str
 ) -> EquivalenceClass:
     """Return a member's equivalence class, pinned to its group's cluster if its rules allow that.
 
@@ -127,13 +129,13 @@ def pin_follower(
     pinned = pin_to_group_cluster(pods, cluster)
     if pinned is pods or proxy.may_wait_locally or not proxy.is_in_inferred_group:
         return pinned
-    verdict = selection.get_verdicts(pods).get(cluster)
+    verdict = evaluator.get_verdicts(pods).get(cluster)
     return pods if isinstance(verdict, Excluded) and verdict.reason in _OWN_RULES else pinned
 
 
 def refine_member_verdicts(
     state: State,
-    selection: ClusterSelector,
+    evaluator: Evaluator,
     pods: EquivalenceClass,
     verdicts: VerdictsByCluster,
     outcome: GangOutcome,
@@ -142,23 +144,23 @@ def refine_member_verdicts(
 
     Args:
         state: The scheduler's state.
-        selection: The selector of the cycle.
+        evaluator: The evaluator of the cycle.
         pods: The member's equivalence class, not pinned to its group's cluster.
         verdicts: The verdicts for the class after it was pinned.
         outcome: The result of evaluating the group.
     """
     refined, source, cluster = dict(verdicts), pods.key.source, outcome.group_cluster
     if isinstance(refined.get(cluster), Insufficient) and not _count_when_empty(
-        state, selection, pods, cluster
+        state, evaluator, pods, cluster
     ):
         refined[cluster] = TOO_SMALL
-    if source not in selection.filter.clusters:
+    if source not in evaluator.clusters:
         return refined
-    own = selection.filter.find_exclusion(pods.key, selection.filter.clusters.index(source))
+    own = evaluator.filter_clusters(pods).exclusions[evaluator.clusters.index(source)]
     if own is not None and own.reason is not Exclusion.BACKOFF:
         # The pin would hide that the source is cordoned, for example.
         refined[source] = own
-    elif outcome.awaited_cluster and _count_when_empty(state, selection, pods, source):
+    elif outcome.awaited_cluster and _count_when_empty(state, evaluator, pods, source):
         # Starting this member would tie the group to a source that is too small for it. The members
         # for which the source has no suitable node still wait there, in case it can scale up.
         refined[source] = Excluded(reason=Exclusion.GROUP_ELSEWHERE, detail=outcome.awaited_cluster)
@@ -191,7 +193,7 @@ def _list_expected_members(
 
 def _book_nodes(
     state: State,
-    selection: ClusterSelector,
+    evaluator: Evaluator,
     preemption: PreemptionPlanner,
     waiting: Sequence[EquivalenceClass],
     expected: Sequence[EquivalenceClass],
@@ -203,67 +205,67 @@ def _book_nodes(
     The expected members only influence the choice of the cluster. They keep no booking, and no
     pod is preempted for them.
     """
-    unsuitable = _list_unsuitable_clusters(state, selection, waiting, expected)
-    for excluded in list_clusters_to_skip(selection, waiting, ""):
-        free = FreeGangCapacity(selection, grows=False)
+    unsuitable = _list_unsuitable_clusters(state, evaluator, waiting, expected)
+    for excluded in list_clusters_to_skip(evaluator, waiting, ""):
+        free = FreeGangCapacity(evaluator, grows=False)
         everyone = (*waiting, *expected)
-        if expected and (places := book_members(selection, everyone, excluded, free)):
+        if expected and (places := book_members(evaluator, everyone, excluded, free)):
             for pods, place in zip(expected, places[len(waiting) :], strict=True):
                 free.cancel_booking(pods, place.cluster, place.node)
-                requests = selection.runtime_classes.resolve(pods, place.cluster).requests
-                selection.limits.book(pods.key.source, place.cluster, requests, -1)
             return [NodeChoice(place.cluster, place.node) for place in places[: len(waiting)]]
-        for capacity in list_capacities(selection, preemption, waiting[0], (), grows=grows):
-            if places := book_members(selection, waiting, {*excluded, *unsuitable}, capacity):
+        for capacity in list_capacities(evaluator, preemption, waiting[0], (), grows=grows):
+            if places := book_members(evaluator, waiting, {*excluded, *unsuitable}, capacity):
                 return [NodeChoice(place.cluster, place.node) for place in places]
     return []
 
 
 def _list_unsuitable_clusters(
     state: State,
-    selection: ClusterSelector,
+    evaluator: Evaluator,
     waiting: Sequence[EquivalenceClass],
     expected: Sequence[EquivalenceClass],
 ) -> Collection[str]:
     """Return the clusters that lack a node for some kind of member, unless all clusters do."""
     one_of_each = dict.fromkeys((*waiting, *expected), 1)
-    if expected and (suitable := _list_large_clusters(state, selection, one_of_each)):
-        return set(selection.filter.clusters) - set(suitable)
+    if expected and (suitable := _list_large_clusters(state, evaluator, one_of_each)):
+        return set(evaluator.clusters) - set(suitable)
     return ()
 
 
 def _list_large_clusters(
-    state: State, selection: ClusterSelector, counts: Mapping[EquivalenceClass, int]
+    state: State, evaluator: Evaluator, counts: Mapping[EquivalenceClass, int]
 ) -> list[str]:
     """Return the allowed clusters that would fit this many pods of each class if they were empty.
 
     The nodes are counted for each class on its own, so the result can include a cluster that is too
     small for all classes together.
     """
-    source, resolve = next(iter(counts)).key.source, selection.runtime_classes.resolve
+    source, resolve = next(iter(counts)).key.source, evaluator.adapt
     names = [
         name
-        for name in selection.filter.clusters
-        if selection.limits.could_fit(
+        for name in evaluator.clusters
+        if evaluator.limits.could_fit(
             source, name, [(resolve(pods, name).requests, count) for pods, count in counts.items()]
         )
     ]
     for pods, count in counts.items():
-        allowed = selection.list_allowed_clusters(pods)
+        allowed = set(evaluator.list_allowed_clusters(evaluator.get_widest_stage(pods)))
         names = [
             name
             for name in names
-            if name in allowed and _count_when_empty(state, selection, pods, name) >= count
+            if name in allowed and _count_when_empty(state, evaluator, pods, name) >= count
         ]
     return names
 
 
 def _count_when_empty(
-    state: State, selection: ClusterSelector, pods: EquivalenceClass, cluster: str
+    state: State, evaluator: Evaluator, pods: EquivalenceClass, cluster: str
 ) -> int:
     """Return how many identical pods would fit in a cluster if it were empty and scaled up."""
-    pods = selection.runtime_classes.resolve(pods, cluster)
-    count = selection.scores.count_replicas_on_empty_nodes(pods.requests, pods.constraints, cluster)
+    pods = evaluator.adapt(pods, cluster)
+    count = evaluator.scores.get_empty_fit(evaluator.get_shape(pods), cluster).pods
+    if not state.inventory.prospects.pools:
+        return count
     rule = get_source_rule(state, cluster, pods.key.source)
     for pool in state.inventory.prospects.pools.values():
         if pool.cluster != cluster or not rule.allows_scale_up(pool.seen.name):
@@ -277,13 +279,11 @@ def _count_when_empty(
 
 
 def _choose_cluster_for_most_members(
-    selection: ClusterSelector, counts: Mapping[EquivalenceClass, int]
+    evaluator: Evaluator, counts: Mapping[EquivalenceClass, int]
 ) -> str:
     """Return the cluster in which the most members fit now, or "" if no member fits anywhere."""
     fitting: Counter[str] = Counter()
     for pods, count in counts.items():
-        for name in selection.list_allowed_clusters(pods):
-            requests = selection.runtime_classes.resolve(pods, name).requests
-            allowed, _ = selection.limits.count_replicas(pods.key.source, name, requests)
-            fitting[name] += min(count, allowed, selection.count_replicas(pods, name))
+        room = np.minimum(evaluator.count_placeable(evaluator.get_widest_stage(pods)), count)
+        fitting.update(dict(zip(evaluator.clusters, room.tolist(), strict=True)))
     return min(+fitting, key=lambda name: (-fitting[name], name), default="")

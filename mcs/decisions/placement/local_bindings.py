@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import msgspec
 
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.cycle_budget import CycleBudget
-from mcs.decisions.evaluation.evaluator import NodeChoice
 from mcs.decisions.placement.pod_decisions import build_pod_placed
 from mcs.decisions.upkeep.withdrawals import build_withdrawal
 from mcs.events.decisions import Decision, TerminationCause

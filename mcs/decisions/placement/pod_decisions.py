@@ -6,8 +6,8 @@ from typing import Final
 
 import msgspec
 
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.constraints.consent import NO_ACCESS, SourceAccess
-from mcs.decisions.evaluation.evaluator import NodeChoice
 from mcs.events.decisions import Excluded, PodDeferred, PodPlaced
 from mcs.names import format_placement_id
 from mcs.projections.equivalence import VerdictsByCluster, WaitingReasons
@@ -47,7 +47,7 @@ def build_pod_placed(
     )
 
 
-def build_pod_deferred(proxy: Proxy, waiting: WaitingReasons) -> PodDeferred:
+def build_pod_deferred(proxy: Proxy, waiting: WaitingReasons, class_id: str = "") -> PodDeferred:
     """Build the decision that a pod waits for the given reasons."""
     return PodDeferred(
         uid=proxy.uid,
@@ -56,6 +56,7 @@ def build_pod_deferred(proxy: Proxy, waiting: WaitingReasons) -> PodDeferred:
         name=proxy.name,
         reasons=waiting.reasons,
         group=waiting.group,
+        equivalence_class=class_id,
     )
 
 

@@ -24,12 +24,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.scale_up import get_scale_up_timeout_s, may_scale_up
 from mcs.decisions.cycle_budget import CycleBudget
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
-from mcs.decisions.groups.gang_capacity import FreeGangCapacity
-from mcs.decisions.groups.gang_placement import GangCapacity
+from mcs.decisions.groups.gang_capacity import FreeGangCapacity, GroupCapacity
 from mcs.decisions.groups.gang_recovery import end_failed_gang_starts
 from mcs.decisions.groups.gang_scheduling import (
     book_in_other_cluster,
@@ -39,7 +39,6 @@ from mcs.decisions.groups.gang_scheduling import (
 from mcs.decisions.upkeep.withdrawals import build_withdrawal
 from mcs.events.decisions import PlacementWithdrawn, TerminationCause
 from mcs.names import format_virtual_node_name, is_virtual_node_name
-from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.placement import Placement, PlacementDesiredState
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
@@ -52,11 +51,11 @@ _MAX_DETOUR_DOUBLINGS: Final = 4
 
 
 def relocate_stuck_pods(
-    state: State, selection: ClusterSelector, preemption: PreemptionPlanner, budget: CycleBudget
+    state: State, evaluator: Evaluator, preemption: PreemptionPlanner, budget: CycleBudget
 ) -> bool:
     """Withdraw stuck delegates that may start elsewhere. Return False if the cycle is full."""
     proxies, queue = state.backlog.proxies, state.backlog.queue
-    withdrawn_gangs = end_failed_gang_starts(state, selection, budget)
+    withdrawn_gangs = end_failed_gang_starts(state, evaluator, budget)
     if withdrawn_gangs is None:
         return False
     done: set[str] = set()
@@ -84,9 +83,9 @@ def relocate_stuck_pods(
         if starts_over or not moving:
             destination = placement.target if moving else ""
         else:
-            selection.reserved.honor_reservations_ahead_of(proxy)
+            evaluator.reserved.honor_reservations_ahead_of(proxy)
             destination = _find_destination(
-                state, selection, preemption, placement, moving, grows=grows
+                state, evaluator, preemption, placement, moving, grows=grows
             )
         if not destination:
             unmovable.add(key)
@@ -99,7 +98,7 @@ def relocate_stuck_pods(
 
 def _find_destination(
     state: State,
-    selection: ClusterSelector,
+    evaluator: Evaluator,
     preemption: PreemptionPlanner,
     placement: Placement,
     moving: Sequence[Placement],
@@ -113,16 +112,25 @@ def _find_destination(
     stays_together = _only_stays_together(state, proxy)
     needed = [placement] if stays_together else moving
     classes = [queue.compute_equivalence_class(proxies[each.uid]) for each in needed]
-    capacities: list[GangCapacity[EquivalenceClass]] = [FreeGangCapacity(selection, grows=False)]
+    capacities: list[GroupCapacity] = [FreeGangCapacity(evaluator, grows=False)]
     lacks_node = placement.seen is not None and not placement.seen.node
     if lacks_node and not preemption.is_search_limit_reached:
         capacities.append(preemption)
     if grows:
-        capacities.append(FreeGangCapacity(selection, grows=True))
-    for capacity in capacities:
-        if cluster := book_in_other_cluster(selection, classes, (placement.target,), capacity):
-            return cluster
-    may_return = stays_together and _may_try_source(state, selection, proxy, placement)
+        capacities.append(FreeGangCapacity(evaluator, grows=True))
+    # The pods that move must not count against themselves, for example in their anti-affinity.
+    leaving = [
+        (
+            queue.compute_equivalence_class(proxies[each.uid]),
+            NodeChoice(each.target, (each.seen.node if each.seen else "") or each.node),
+        )
+        for each in moving
+    ]
+    with evaluator.ignore_placed(leaving if state.features.topology_everywhere else ()):
+        for capacity in capacities:
+            if cluster := book_in_other_cluster(evaluator, classes, (placement.target,), capacity):
+                return cluster
+    may_return = stays_together and _may_try_source(state, evaluator, proxy, placement)
     return proxy.source if may_return else ""
 
 
@@ -154,13 +162,11 @@ def _only_stays_together(state: State, proxy: Proxy) -> bool:
     return state.backlog.queue.groups[proxy.group_key].size == 1
 
 
-def _may_try_source(
-    state: State, selection: ClusterSelector, proxy: Proxy, placement: Placement
-) -> bool:
+def _may_try_source(state: State, evaluator: Evaluator, proxy: Proxy, placement: Placement) -> bool:
     """Return whether a stuck remote group member could wait for a node in its source instead."""
     pods = state.backlog.queue.compute_equivalence_class(proxy)
     is_remote = placement.target != proxy.source
-    return is_remote and choose_source_without_node(state, selection, pods, proxy) is not None
+    return is_remote and choose_source_without_node(state, evaluator, pods, proxy) is not None
 
 
 def _build_withdrawals(

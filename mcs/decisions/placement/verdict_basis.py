@@ -10,7 +10,7 @@ import msgspec
 
 from mcs.decisions.capacity.node_fit import find_node_exclusion
 from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
 from mcs.names import format_placement_id
 from mcs.projections.proxy import Proxy
@@ -46,7 +46,7 @@ class FactsBehindVerdict(msgspec.Struct, frozen=True):
 
 
 def find_facts_behind_verdict(
-    state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, verdict: Verdict
+    state: State, evaluator: Evaluator, proxy: Proxy, cluster: str, verdict: Verdict
 ) -> FactsBehindVerdict:
     """Return the facts and earlier bookings that explain a cluster's verdict on a pod.
 
@@ -58,9 +58,9 @@ def find_facts_behind_verdict(
         case Excluded():
             return FactsBehindVerdict(_list_exclusion_facts(state, proxy, cluster, verdict), ())
         case Fits() | GroupTooLarge():
-            node = selection.compute_cluster_fit(proxy, cluster).node
+            node = evaluator.compute_cluster_fit(proxy, cluster).node
         case Insufficient(resource=resource):
-            node = find_node_with_most_free_capacity(state, selection, proxy, cluster, resource)
+            node = find_node_with_most_free_capacity(state, evaluator, proxy, cluster, resource)
     used = [
         ("charge", key)
         for key, charge in state.inventory.allocations.items()
@@ -82,24 +82,24 @@ def build_booking_for_pod_ahead(proxy: Proxy, node: str) -> Booking:
 
 
 def find_node_with_most_free_capacity(
-    state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str
+    state: State, evaluator: Evaluator, proxy: Proxy, cluster: str, resource: str
 ) -> str:
     """Return the eligible node that has the largest free amount of a resource, or "" if none.
 
     Ties go to the first name.
     """
-    free = get_free_capacity_by_node(state, selection, proxy, cluster, resource)
+    free = get_free_capacity_by_node(state, evaluator, proxy, cluster, resource)
     return min(free, key=lambda name: (-free[name], name), default="")
 
 
 def get_free_capacity_by_node(
-    state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str
+    state: State, evaluator: Evaluator, proxy: Proxy, cluster: str, resource: str
 ) -> dict[str, int]:
     """Return the free amount of a resource on each eligible node."""
     proxy = resolve_runtime_class(state, proxy, cluster)
     return {
         name: node.allocatable.get(resource, 0)
-        - selection.scores.get_used_resources(cluster, name).get(resource, 0)
+        - evaluator.scores.get_used_resources(cluster, name).get(resource, 0)
         for name, node in state.inventory.nodes.get(cluster, {}).items()
         if not find_node_exclusion(proxy.constraints, node)
     }

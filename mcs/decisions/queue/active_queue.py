@@ -1,38 +1,77 @@
-"""The order in which a cycle tries waiting pods, like the `activeQ` of kube-scheduler."""
+"""The pods that a cycle still has to try, like the `activeQ` of kube-scheduler."""
 
 from __future__ import annotations
 
 import heapq
 from collections.abc import Iterator
+from typing import NamedTuple
 
+from mcs.decisions.queue.order import PodQueue, Rank
 from mcs.projections.equivalence import EquivalenceClass, QueueOrder
 
 
-class ActiveQueue:
-    """An iterator that merges the pods of several equivalence classes by priority and age.
+class Turn(NamedTuple):
+    """The next pod of an equivalence class, and the sort keys of the pods that follow it."""
 
-    A class yields its next pod only after a call of `enqueue_next_pod`. A class whose pod does not
+    rank: Rank
+    uid: str
+    pods: EquivalenceClass
+    following: Iterator[QueueOrder]
+
+
+class ActiveQueue:
+    """A queue that merges the pods of several equivalence classes by their rank.
+
+    A class offers its next pod only after a call of `enqueue_next_pod`. A class whose pod does not
     fit therefore drops out.
     """
 
-    def __init__(self, classes: list[EquivalenceClass]) -> None:
-        self._classes = classes
-        self._iterators: list[Iterator[QueueOrder]] = [iter(pods.orders) for pods in classes]
-        self._heads = [(next(orders), number) for number, orders in enumerate(self._iterators)]
-        heapq.heapify(self._heads)
+    def __init__(self, order: PodQueue) -> None:
+        self._get_rank = order.get_rank
+        self._turns: list[Turn] = []
+        self._added: set[EquivalenceClass] = set()
+        # The highest rank that has had its turn, or None once the end of the queue was reached.
+        self._position: Rank | None = ()
 
-    def __iter__(self) -> Iterator[tuple[int, EquivalenceClass, QueueOrder]]:
-        """Yield the waiting pods in queue order, as (class index, equivalence class, sort key)."""
-        while self._heads:
-            order, number = heapq.heappop(self._heads)
-            yield number, self._classes[number], order
+    def add(self, pods: EquivalenceClass) -> None:
+        """Give a class its turn, unless it was added before or the cycle has passed its rank."""
+        if pods not in self._added:
+            self._added.add(pods)
+            following = iter(pods.orders)
+            key = next(following)
+            if not self.has_passed(rank := self._get_rank(key)):
+                heapq.heappush(self._turns, Turn(rank, key[2], pods, following))
 
-    def enqueue_next_pod(self, class_index: int) -> None:
-        """Add the next waiting pod of the equivalence class with this index to the queue."""
-        order = next(self._iterators[class_index], None)
-        if order is not None:
-            heapq.heappush(self._heads, (order, class_index))
+    def peek(self) -> Turn | None:
+        """Return the next turn without removing it, or None if no turn is left."""
+        return self._turns[0] if self._turns else None
 
-    def requeue(self, order: QueueOrder, class_index: int) -> None:
-        """Put a pod back into the queue because the cycle postponed it without trying it."""
-        heapq.heappush(self._heads, (order, class_index))
+    def pop(self) -> Turn | None:
+        """Remove and return the next turn, or return None at the end of the queue."""
+        if not self._turns:
+            self._position = None
+            return None
+        turn = heapq.heappop(self._turns)
+        self.advance(turn.rank)
+        return turn
+
+    def advance(self, rank: Rank) -> None:
+        """Record that all pods up to a rank have had their turn, even those that were not added."""
+        if self._position is not None and rank > self._position:
+            self._position = rank
+
+    def has_passed(self, rank: Rank) -> bool:
+        """Return whether the turn of a rank has begun or is over."""
+        return self._position is None or rank <= self._position
+
+    def enqueue_next_pod(self, turn: Turn) -> None:
+        """Add the pod that follows a placed pod in its equivalence class."""
+        key = next(turn.following, None)
+        if key is not None:
+            heapq.heappush(
+                self._turns, Turn(self._get_rank(key), key[2], turn.pods, turn.following)
+            )
+
+    def requeue(self, turn: Turn) -> None:
+        """Put a pod back into the queue because the cycle has postponed it."""
+        heapq.heappush(self._turns, turn)

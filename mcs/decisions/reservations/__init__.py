@@ -8,5 +8,5 @@
     known_start     computes when the deadlines of running pods will have made enough room
     releases        ends the reservations of pods that no longer wait
 
-`capacity.reserved` applies the reservations to the other pods.
+`evaluation.reserved` applies the reservations to the other pods.
 """

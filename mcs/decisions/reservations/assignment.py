@@ -9,8 +9,9 @@ import numpy as np
 
 from mcs.decisions.capacity.drained import add_pod_slot
 from mcs.decisions.capacity.kernel import Matrix
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.shapes import PassFlags, PodShapeCapacity
-from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.reserved import MAX_NODE_NAME_LENGTH
 from mcs.events.decisions import ReservedNode
 from mcs.projections.equivalence import EquivalenceClass
@@ -56,26 +57,26 @@ class ClusterAssignment:
     def __init__(
         self,
         state: State,
-        selection: ClusterSelector,
+        evaluator: Evaluator,
         cluster: str,
         shapes: Mapping[EquivalenceClass, PodShapeCapacity],
     ) -> None:
         self.nodes_left = 0
         self._cluster = cluster
-        self._number = selection.filter.clusters.index(cluster)
+        self._number = evaluator.clusters.index(cluster)
         self._rows = state.inventory.usage[cluster].rows
         self._shapes = shapes
         self._required = {pods: add_pod_slot(shape.requests) for pods, shape in shapes.items()}
         self._resources = sorted({name for each in self._required.values() for name in each})
-        self._nodes = selection.scores.drained.copy_nodes(state.inventory, cluster, self._resources)
+        self._nodes = evaluator.scores.drained.copy_nodes(state.inventory, cluster, self._resources)
         self._assigned: dict[int, Resources] = {}
         self._rows_by_conflict: dict[str, list[int]] = {}
         # `_limits` holds what the target allows the source in total. `_headroom` holds the part of
         # those limits that the source's running pods leave unused.
         source = next(iter(shapes)).key.source
-        self._limits = dict(selection.limits.get_limits(source).get(cluster, {}))
+        self._limits = dict(evaluator.limits.get_limits(source).get(cluster, {}))
         self._headroom = {
-            name: max(0, limit - selection.limits.get_used(source, cluster)[name])
+            name: max(0, limit - evaluator.limits.get_used(source, cluster)[name])
             for name, limit in self._limits.items()
         }
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from itertools import compress
 from typing import NamedTuple
 
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.shapes import PodShapeCapacity
-from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.state import State
 
@@ -35,21 +37,25 @@ class DemandFit:
             capacity with that cluster's RuntimeClass.
     """
 
-    def __init__(self, state: State, selection: ClusterSelector, demand: Demand) -> None:
+    def __init__(self, state: State, evaluator: Evaluator, demand: Demand) -> None:
         self.shapes: dict[str, dict[EquivalenceClass, PodShapeCapacity]] = {}
         self._state = state
-        self._scores = scores = selection.scores
+        self._scores = scores = evaluator.scores
         self._counts = demand.counts
-        for pods in demand.counts:
-            plain = scores.get_shape_capacity(pods.requests, pods.constraints, pods.key.shape)
-            for cluster in selection.list_allowed_clusters(pods):
-                resolved = selection.runtime_classes.resolve(pods, cluster)
-                shape = plain
-                if resolved is not pods:
-                    shape = scores.get_shape_capacity(resolved.requests, resolved.constraints)
-                is_allowed = cluster not in demand.excluded_clusters
-                if is_allowed and scores.get_empty_fit(shape, cluster).nodes:
-                    self.shapes.setdefault(cluster, {})[pods] = shape
+        for pods, count in demand.counts.items():
+            # A reservation can wait for the limits of its source, but for no other constraint.
+            allowed = evaluator.count_allowed(
+                evaluator.get_widest_stage(pods), ignored=evaluator.limits
+            )
+            is_open = allowed >= (1 if demand.may_span_clusters else count)
+            for variant, flags in evaluator.list_variants(pods):
+                shape = evaluator.get_shape(variant)
+                for cluster in compress(evaluator.clusters, (flags & is_open).tolist()):
+                    if (
+                        cluster not in demand.excluded_clusters
+                        and scores.get_empty_fit(shape, cluster).nodes
+                    ):
+                        self.shapes.setdefault(cluster, {})[pods] = shape
 
     def fits_when_empty(self, clusters: Sequence[str]) -> bool:
         """Return whether each class would fit in empty clusters, which is cheap to find out."""

@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 
 from mcs.decisions.capacity.drained import add_pod_slot
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.reserved import get_reservation_time_s, get_tick_s
 from mcs.decisions.reservations.node_plan import compute_lack
 from mcs.events.decisions import ReservedNode
@@ -20,16 +20,14 @@ from mcs.projections.state import State
 from mcs.quantities import MAX_AMOUNT, Resources
 
 
-def compute_known_start_s(
-    state: State, selection: ClusterSelector, nodes: Sequence[ReservedNode]
-) -> int:
+def compute_known_start_s(state: State, evaluator: Evaluator, nodes: Sequence[ReservedNode]) -> int:
     """Return the Unix time by which all of the nodes will have room, or 0 if that is not known."""
     start_s = 0
     for cluster in sorted({node.cluster for node in nodes}):
         in_cluster = {node.name: node for node in nodes if node.cluster == cluster}
         endings = _list_endings(state, cluster, in_cluster)
         for name, node in in_cluster.items():
-            lack = compute_lack(state, selection, node)
+            lack = compute_lack(state, evaluator, node)
             for end_s, freed in sorted(endings[name], key=lambda ending: ending[0]):
                 if not lack:
                     break

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from mcs.decisions.capacity.node_fit import DEFAULT_PODS
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.reservations.assignment import NodeId
 from mcs.events.decisions import ReservedNode
 from mcs.projections.state import State
@@ -43,21 +43,21 @@ class NodePlan(NamedTuple):
 
 def evaluate_nodes(
     state: State,
-    selection: ClusterSelector,
+    evaluator: Evaluator,
     source: str,
     nodes: Sequence[ReservedNode],
     stalled: Collection[NodeId],
 ) -> NodePlan:
     """Measure how far some existing nodes are from having room for the pods of a source."""
-    over_limit = _compute_excess_over_limits(selection, source, nodes)
+    over_limit = _compute_excess_over_limits(evaluator, source, nodes)
     # A limit applies to the whole cluster, so it would stall any other node there too.
     stalled_clusters = over_limit.keys() & {cluster for cluster, _ in stalled}
     lacks, blocked, unmanaged_count = list(over_limit.values()), [], 0
     for node in nodes:
-        lacks.append(compute_lack(state, selection, node))
+        lacks.append(compute_lack(state, evaluator, node))
         if lacks[-1] or node.cluster in over_limit:
             blocked.append((node.cluster, node.name))
-        used = selection.scores.drained.get_unmanaged_usage(
+        used = evaluator.scores.drained.get_unmanaged_usage(
             state.inventory, node.cluster, node.name
         )
         unmanaged_count += bool(used) and bool(_compute_excess(state, node, used))
@@ -72,10 +72,10 @@ def evaluate_nodes(
     )
 
 
-def compute_lack(state: State, selection: ClusterSelector, node: ReservedNode) -> Resources:
+def compute_lack(state: State, evaluator: Evaluator, node: ReservedNode) -> Resources:
     """Return the amounts that other pods must still free on a node for its reserved requests."""
     return _compute_excess(
-        state, node, selection.scores.get_used_resources(node.cluster, node.name)
+        state, node, evaluator.scores.get_used_resources(node.cluster, node.name)
     )
 
 
@@ -95,14 +95,14 @@ def _compute_excess(state: State, node: ReservedNode, used: Resources) -> Resour
 
 
 def _compute_excess_over_limits(
-    selection: ClusterSelector, source: str, nodes: Sequence[ReservedNode]
+    evaluator: Evaluator, source: str, nodes: Sequence[ReservedNode]
 ) -> dict[str, Resources]:
     """Return the amounts that a source must still free in each cluster that limits it."""
     excess: dict[str, Resources] = {}
-    for cluster, limits in selection.limits.get_limits(source).items():
+    for cluster, limits in evaluator.limits.get_limits(source).items():
         total = sum_requests(node for node in nodes if node.cluster == cluster)
         for name in total.keys() & limits.keys():
-            amount = total[name] + selection.limits.get_used(source, cluster)[name] - limits[name]
+            amount = total[name] + evaluator.limits.get_used(source, cluster)[name] - limits[name]
             if amount > 0:
                 excess.setdefault(cluster, {})[name] = amount
     return excess

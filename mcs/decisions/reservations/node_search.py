@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from mcs.decisions.capacity.drained import add_pod_slot
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.reserved import get_reservation_time_s, get_tick_s
 from mcs.decisions.reservations.assignment import ClusterAssignment, NodeId
 from mcs.decisions.reservations.demand import Demand, DemandFit
@@ -46,7 +46,7 @@ class NodeSearch:
 
     Args:
         state: The scheduler's state.
-        selection: The selector of the cycle.
+        evaluator: The evaluator of the cycle.
         demand: The pods that need nodes.
         taken: The names of the nodes that pods ahead in the queue have reserved, by cluster.
     """
@@ -54,16 +54,16 @@ class NodeSearch:
     def __init__(
         self,
         state: State,
-        selection: ClusterSelector,
+        evaluator: Evaluator,
         demand: Demand,
         taken: Mapping[str, Collection[str]],
     ) -> None:
         self._state = state
-        self._selection = selection
+        self._evaluator = evaluator
         self._demand = demand
         self._source = next(iter(demand.counts)).key.source
         self._taken = taken
-        self._fit = DemandFit(state, selection, demand)
+        self._fit = DemandFit(state, evaluator, demand)
         self._max_nodes = self._compute_max_nodes()
 
     def find_best_plan(
@@ -92,7 +92,7 @@ class NodeSearch:
 
     def evaluate(self, nodes: Sequence[ReservedNode], stalled: Collection[NodeId]) -> NodePlan:
         """Measure how far some usable nodes are from having room for their reserved requests."""
-        return evaluate_nodes(self._state, self._selection, self._source, nodes, stalled)
+        return evaluate_nodes(self._state, self._evaluator, self._source, nodes, stalled)
 
     def is_still_usable(self, nodes: Sequence[ReservedNode]) -> bool:
         """Return whether the pods may keep all of their reserved nodes, and would fit on them.
@@ -192,7 +192,7 @@ class NodeSearch:
         self, cluster: str, kept: Collection[NodeId], stalled: Collection[NodeId]
     ) -> ClusterAssignment:
         shapes = self._fit.shapes[cluster]
-        assignment = ClusterAssignment(self._state, self._selection, cluster, shapes)
+        assignment = ClusterAssignment(self._state, self._evaluator, cluster, shapes)
         assignment.mark_nodes(self._taken.get(cluster, ()), kept, stalled, self._demand.conflicts)
         assignment.nodes_left = self._count_reservable_nodes(cluster)
         return assignment

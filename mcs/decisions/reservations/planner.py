@@ -15,6 +15,9 @@ before any pod behind it is placed. The oldest pods therefore choose their nodes
     time for a review, and pods have ended on its nodes  renew the reservation
     time for a review, and no pod has ended              try other nodes, or else pause
 
+In a long queue, a pod searches for nodes only during its periodic review (see `queue.reviews`),
+which takes place at least once in each tick of the reservation clock.
+
 Some pods never end, and mcs cannot tell them from pods that run for long. A reservation that stalls
 therefore gives up its nodes, and its patience doubles after every second stall. It thus
 eventually waits long enough for any pod that does end.
@@ -28,17 +31,19 @@ from typing import Final
 
 import msgspec
 
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.scale_up import was_created_by
-from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
-from mcs.decisions.evaluation.reserved import HeldReservation, get_reservation_time_s
+from mcs.decisions.evaluation.evaluator import Evaluator
+from mcs.decisions.evaluation.reserved import HeldReservation, get_reservation_time_s, get_tick_s
+from mcs.decisions.queue.order import Rank
+from mcs.decisions.queue.reviews import ReviewWindow
 from mcs.decisions.reservations.assignment import NodeId
 from mcs.decisions.reservations.demand import Demand
 from mcs.decisions.reservations.known_start import compute_known_start_s
 from mcs.decisions.reservations.node_plan import NodePlan
 from mcs.decisions.reservations.node_search import NodeSearch, count_reservable_nodes
-from mcs.decisions.reservations.releases import build_nodes_released
+from mcs.decisions.reservations.releases import build_nodes_released, find_release_cause
 from mcs.events.decisions import NodesReleased, NodesReserved, ReleaseCause
-from mcs.projections.equivalence import EquivalenceClass, QueueOrder
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import MAX_AMOUNT
@@ -55,6 +60,9 @@ MAX_KNOWN_WAIT_S: Final = 86_400
 _STALLS_PER_DOUBLING: Final = 2
 _STALLS_PER_PAUSE: Final = 4
 """A pod pauses this often even if it could try other nodes, so that other pods get their turn."""
+_SUCCESSORS: Final = 4
+"""The number of pods that may try to reserve nodes as soon as another reservation ends."""
+
 _MAX_DOUBLINGS: Final = 20
 _MAX_STALLED_NODES: Final = 256
 _MAX_NODES_TO_CHANGE_AT_ONCE: Final = 16
@@ -66,48 +74,62 @@ class ReservationPlanner:
 
     Attributes:
         is_active: Whether the policy allows reservations. If not, callers may skip this object.
-        has_searched: Whether this cycle has searched for nodes.
-        seeks_better_nodes: Whether a reservation may move before its review time. Forecasts turn
-            this off in most simulated cycles, because the search takes most of a cycle's time.
+        reviews: The pods whose periodic review falls into this cycle.
+        change_count: How often a reservation has begun, moved or ended in this cycle.
+        spare_reviews: How many further pods get a review at once, because a reservation has ended.
     """
 
-    def __init__(self, state: State, selection: ClusterSelector) -> None:
+    def __init__(self, state: State, evaluator: Evaluator, reviews: ReviewWindow) -> None:
         self.is_active = state.policy.reserve_after_s > 0
-        self.has_searched = False
-        self.seeks_better_nodes = True
+        self.reviews = reviews.limit_period(get_tick_s(state))
+        self.change_count = 0
+        has_ended = any(
+            uid not in evaluator.reserved.held and find_release_cause(state, uid)
+            for uid in state.node_reservations
+        )
+        self.spare_reviews = _SUCCESSORS if has_ended else 0
+        self._has_new_nodes = False
         self._state = state
-        self._selection = selection
-        self._held = selection.reserved.held
+        self._evaluator = evaluator
+        self._held = evaluator.reserved.held
         self._now_s = get_reservation_time_s(state)
         # The holders that have not had their turn yet, with the head of the queue at the end.
-        self._unreviewed = sorted((each.order for each in self._held.values()), reverse=True)
+        self._unreviewed = sorted(
+            ((each.rank, uid) for uid, each in self._held.items()), reverse=True
+        )
         self._reviewed: set[str] = set()
         self._namespaces: set[tuple[str, str]] = set()
         self._tried: set[str] = set()
         self._taken: dict[str, set[str]] = {}
         self._decisions: dict[str, NodesReserved | NodesReleased] = {}
 
-    def select_paused(self, classes: Iterable[EquivalenceClass]) -> list[EquivalenceClass]:
-        """Return the equivalence classes whose first pod has a paused reservation.
+    def keep_skipped_holder(self, until: Rank | None) -> Rank | None:
+        """Keep the reservation of the next holder before `until` that has had no review.
 
-        Every cycle must evaluate these classes. During the pause, the pod keeps other pods from
-        reserving the nodes that it had reserved. If a cycle omitted its class, another pod would
-        reserve those nodes and lose them in the next cycle, over and over.
+        Such a holder loses its nodes only to the pods ahead of it, or if its source is unavailable.
+
+        Returns:
+            The rank of that holder, or None if there is no such holder.
         """
-        if not self._state.features.stable_pauses:
-            return []
-        proxies = self._state.backlog.proxies
-        return [pods for pods in classes if self._now_s < proxies[pods.orders[0][2]].paused_until_s]
-
-    def begin_turn(self, proxy: Proxy) -> None:
-        """Subtract the reservations that are ahead of the pod that is about to be tried."""
-        if self._unreviewed:
-            self._keep_skipped_holders(proxy.queue_sort_key)
-        self._selection.reserved.honor_reservations_ahead_of(proxy)
+        while self._unreviewed and (until is None or self._unreviewed[-1][0] < until):
+            rank, uid = self._unreviewed.pop()
+            held = self._held.get(uid)
+            if held is None or uid in self._reviewed:
+                continue
+            self._reviewed.add(uid)
+            decision: NodesReserved | NodesReleased = held.event
+            if not self._evaluator.filter.is_source_alive(held.holder.source):
+                decision = build_nodes_released(held.event, ReleaseCause.NOT_WAITING)
+            elif not (self._has_slot(held.holder) and self._are_nodes_available(held.event)):
+                decision = _build_loss_of_nodes(held.event)
+            self._record(held.holder, decision)
+            return rank
+        return None
 
     def finish(self, *, is_complete: bool) -> list[NodesReserved | NodesReleased]:
         """Return the decisions of this cycle. `is_complete` is False if its budget ran out."""
-        self._keep_skipped_holders(None)
+        while self.keep_skipped_holder(None):
+            pass
         for uid, held in list(self._held.items()) if is_complete else ():
             # An older pod of the holder's class or gang hides this holder, so the reservation
             # would never be reviewed.
@@ -120,9 +142,11 @@ class ReservationPlanner:
         """Stop reserving capacity for any holder among the pods that were placed together."""
         for uid in places.keys() & self._held.keys():
             del self._held[uid]
+            self.change_count += 1
+            self.spare_reviews = _SUCCESSORS
             self._decisions.pop(uid, None)
             if uid in self._state.node_reservations:
-                self._selection.reserved.starting.update(places.values())
+                self._evaluator.reserved.starting.update(places.values())
 
     def is_candidate(self, proxy: Proxy) -> bool:
         """Return whether a pod that fits nowhere has a reservation or is old enough for one."""
@@ -130,13 +154,14 @@ class ReservationPlanner:
         if not self.is_active or proxy.uid in self._reviewed:
             return False
         if proxy.uid in self._held:
-            return self.seeks_better_nodes or self._now_s >= self._held[proxy.uid].event.review_at_s
+            return self._has_new_nodes or self._is_due(self._held[proxy.uid].event)
         if self._now_s < proxy.paused_until_s:
             self._mark_taken(proxy.paused_nodes)
         cutoff_s = self._now_s - self._state.policy.reserve_after_s
         return (
             self._has_slot(proxy)
             and proxy.reserves_from_s <= self._now_s
+            and (self.spare_reviews > 0 or self.reviews.includes(proxy.uid))
             and was_created_by(proxy, cutoff_s)
         )
 
@@ -149,10 +174,12 @@ class ReservationPlanner:
         """
         self._reviewed.add(proxy.uid)
         held = self._held.get(proxy.uid)
+        if held is None and self.spare_reviews:
+            self.spare_reviews -= 1
         decision: NodesReserved | NodesReleased | None = None
         if demand is not None and self._has_slot(proxy) and not proxy.awaits_node:
-            self.has_searched = True
-            search = NodeSearch(self._state, self._selection, demand, self._taken)
+            self._evaluator.reserved.honor_reservations_ahead_of(proxy)
+            search = NodeSearch(self._state, self._evaluator, demand, self._taken)
             decision = self._decide(proxy, held.event if held else None, search)
         if decision is None and held is not None:
             decision = _build_loss_of_nodes(held.event)
@@ -172,7 +199,8 @@ class ReservationPlanner:
             plan = search.find_best_plan(current.nodes, stalled)
             return plan and self._build_reservation(proxy, plan, stalls, stalled)
         is_from_this_tick = current.review_at_s == self._compute_review_time_s(stalls)
-        if is_from_this_tick and len(current.nodes) > _MAX_NODES_TO_CHANGE_AT_ONCE:
+        is_large = len(current.nodes) > _MAX_NODES_TO_CHANGE_AT_ONCE
+        if (is_from_this_tick and is_large) or not self._is_due(current):
             return current
         present = search.evaluate(current.nodes, stalled)
         # Pods that end before the known start raise the shortfall, but are no reason to move.
@@ -234,34 +262,19 @@ class ReservationPlanner:
     def _compute_known_start_s(self, plan: NodePlan) -> int:
         if plan.awaits_limit:
             return 0
-        return compute_known_start_s(self._state, self._selection, plan.nodes)
+        return compute_known_start_s(self._state, self._evaluator, plan.nodes)
 
     def _compute_review_time_s(self, stalls: int) -> int:
         patience_s = max(2 * self._state.policy.reserve_after_s, MIN_PATIENCE_S)
         doublings = min(stalls // _STALLS_PER_DOUBLING, _MAX_DOUBLINGS)
         return min(self._now_s + (patience_s << doublings), MAX_AMOUNT)
 
+    def _is_due(self, event: NodesReserved) -> bool:
+        return self._now_s >= event.review_at_s or self.reviews.includes(event.uid)
+
     def _has_slot(self, proxy: Proxy) -> bool:
         is_first_in_namespace = (proxy.source, proxy.namespace) not in self._namespaces
         return is_first_in_namespace and len(self._namespaces) < MAX_RESERVATIONS
-
-    def _keep_skipped_holders(self, until: QueueOrder | None) -> None:
-        """Keep the reservations of the holders before `until` that the cycle has not tried.
-
-        A cycle can skip a holder, for example if its namespace has used its share of the budget.
-        Such a holder loses its nodes only to the pods ahead of it, or if its source is unavailable.
-        """
-        while self._unreviewed and (until is None or self._unreviewed[-1] < until):
-            held = self._held.get(self._unreviewed.pop()[2])
-            if held is None or held.holder.uid in self._reviewed:
-                continue
-            self._reviewed.add(held.holder.uid)
-            decision: NodesReserved | NodesReleased = held.event
-            if not self._selection.filter.is_source_alive(held.holder.source):
-                decision = build_nodes_released(held.event, ReleaseCause.NOT_WAITING)
-            elif not (self._has_slot(held.holder) and self._are_nodes_available(held.event)):
-                decision = _build_loss_of_nodes(held.event)
-            self._record(held.holder, decision)
 
     def _are_nodes_available(self, event: NodesReserved) -> bool:
         taken = self._taken
@@ -273,11 +286,18 @@ class ReservationPlanner:
     def _record(self, proxy: Proxy, decision: NodesReserved | NodesReleased) -> None:
         if decision is not self._state.node_reservations.get(proxy.uid):
             self._decisions[proxy.uid] = decision
+            self.change_count += 1
+            # The holders behind this pod must check whether their reservations are still allowed.
+            self._has_new_nodes |= isinstance(decision, NodesReserved)
         if isinstance(decision, NodesReleased):
             del self._held[proxy.uid]
             self._mark_taken(decision.paused_nodes)
+            if decision.reason is ReleaseCause.STALLED:
+                self.spare_reviews = _SUCCESSORS
             return
-        self._held[proxy.uid] = HeldReservation(proxy.queue_sort_key, proxy, decision)
+        self._held[proxy.uid] = HeldReservation(
+            self._evaluator.queue.get_rank(proxy.queue_sort_key), proxy, decision
+        )
         self._namespaces.add((proxy.source, proxy.namespace))
         self._mark_taken((node.cluster, node.name) for node in decision.nodes)
 

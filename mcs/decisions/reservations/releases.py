@@ -16,7 +16,7 @@ from mcs.projections.state import State
 def release_finished_reservations(state: State, budget: CycleBudget) -> bool:
     """Release the reservations that are no longer needed. Return False if the cycle is full."""
     for uid, event in sorted(state.node_reservations.items()):
-        cause = _find_release_cause(state, uid)
+        cause = find_release_cause(state, uid)
         if cause is not None and not budget.try_add_decision(build_nodes_released(event, cause)):
             return False
     return True
@@ -33,7 +33,8 @@ def build_nodes_released(event: NodesReserved, cause: ReleaseCause) -> NodesRele
     )
 
 
-def _find_release_cause(state: State, uid: str) -> ReleaseCause | None:
+def find_release_cause(state: State, uid: str) -> ReleaseCause | None:
+    """Return why a pod no longer needs its reservation, or None if it still does."""
     if not state.policy.reserve_after_s:
         return ReleaseCause.DISABLED
     holder = state.backlog.proxies.get(uid)

@@ -14,10 +14,11 @@ from typing import Final
 
 import msgspec
 
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
 from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.decisions.cycle import warm_up_caches
-from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.groups.gang_placement import choose_group_cluster
 from mcs.decisions.groups.gang_scheduling import GangOutcome, list_active_placements
 from mcs.decisions.placement.pod_decisions import build_pod_placed
@@ -125,9 +126,9 @@ class _DryRun:
         )
 
     @cached_property
-    def _selector(self) -> ClusterSelector:
+    def _selector(self) -> Evaluator:
         """The cluster selector that computes verdicts after the dry run has placed its pods."""
-        return ClusterSelector(self._state, apart=True)
+        return Evaluator(self._state, is_private=True)
 
     def place_pods(self) -> None:
         """Submit all pods, and record where they would start."""

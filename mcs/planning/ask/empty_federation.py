@@ -7,6 +7,7 @@ outages. The result therefore does not depend on the schema of the event log.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import compress
 from typing import Final, NamedTuple
 
 import msgspec
@@ -14,7 +15,7 @@ import msgspec
 from mcs.accelerators import is_accelerator
 from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
 from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.groups.gang_capacity import FreeGangCapacity
 from mcs.decisions.groups.gang_scheduling import book_members
 from mcs.events.decisions import Excluded, Exclusion, GroupTooLarge, Insufficient, Verdict
@@ -134,8 +135,8 @@ class EmptyFederation:
         *,
         spread: bool,
     ) -> PermanentObstacles:
-        selector = ClusterSelector(self._empty)
-        verdicts, targets = selector.get_verdicts(own), set(selector.filter.clusters)
+        selector = Evaluator(self._empty)
+        verdicts, targets = selector.get_verdicts(own), set(selector.clusters)
         if self._own_namespace_only:
             verdicts = {
                 name: restrict_verdict_to_namespace(each) for name, each in verdicts.items()
@@ -148,11 +149,10 @@ class EmptyFederation:
         rows, suitable = {}, []
         capacity, allowed = (
             FreeGangCapacity(selector, grows=True),
-            selector.list_allowed_clusters(own),
+            set(compress(selector.clusters, selector.get_open_flags(own))),
         )
         for name in sorted(verdicts.keys() - unknown):
-            requests = selector.runtime_classes.resolve(own, name).requests
-            if name not in allowed or not selector.limits.has_room(proxy.source, name, requests):
+            if name not in allowed:
                 rows[name] = _build_row(name, verdicts[name])
             elif capacity.count_replicas(own, name) <= 0:
                 rows[name] = self._explain_pod(proxy, name, verdicts[name])
@@ -174,7 +174,7 @@ class EmptyFederation:
         self, classes: Sequence[EquivalenceClass], excluded: set[str], *, spread: bool = False
     ) -> bool:
         # Use a new selector, so that the bookings of earlier attempts do not count.
-        selector = ClusterSelector(self._empty)
+        selector = Evaluator(self._empty)
         capacity = FreeGangCapacity(selector, grows=True)
         return book_members(selector, classes, excluded, capacity, spread=spread) is not None
 
@@ -192,7 +192,7 @@ class EmptyFederation:
         return next((key for key in keys if not any(key in node.labels for node in nodes)), "")
 
     def _explain_group(self, pods: EquivalenceClass, cluster: str, size: int) -> ClusterVerdict:
-        selector = ClusterSelector(self._empty)
+        selector = Evaluator(self._empty)
         count = FreeGangCapacity(selector, grows=True).count_replicas(pods, cluster)
         allowed, resource = selector.limits.count_replicas(pods.key.source, cluster, pods.requests)
         if allowed < min(count, size):

@@ -8,7 +8,8 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.decisions.capacity.node_chooser import NodeChoice
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.events.decisions import Insufficient
 from mcs.planning.ask.new_pods import NewPods
 from mcs.projections.proxy import Proxy
@@ -34,25 +35,19 @@ def suggest_smaller_requests(
     lacking = _list_reducible_resources(state, new, proxy, verdicts)
     if not lacking:
         return None
-    selector = ClusterSelector(state, apart=True)
+    selector = Evaluator(state, is_private=True)
     selector.reserved.honor_reservations_ahead_of(proxy)
     # The dry run has already booked capacity for some of these pods. Cancel those bookings, so that
     # the suggestion can use that capacity too.
+    booked = state.backlog.queue.compute_equivalence_class(proxy)
     for start in new.starts.values():
-        selector.cancel_booking(NodeChoice(start.cluster, start.node), start.requests)
-        selector.limits.book(proxy.source, start.cluster, start.requests, -1)
+        selector.unbook(booked, NodeChoice(start.cluster, start.node))
 
     def is_too_large(requests: Resources) -> bool:
         pods = state.backlog.queue.compute_equivalence_class(
             msgspec.structs.replace(proxy, requests=proxy.requests | requests)
         )
-        free = [
-            min(
-                selector.count_replicas(pods, name),
-                selector.limits.count_replicas(proxy.source, name, pods.requests)[0],
-            )
-            for name in selector.list_allowed_clusters(pods)
-        ]
+        free: list[int] = selector.count_placeable(pods).tolist()
         may_spread = proxy.group is None or proxy.group.spread
         return (sum(free) if may_spread else max(free, default=0)) < len(new.pods)
 

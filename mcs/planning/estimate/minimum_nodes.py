@@ -25,7 +25,7 @@ import msgspec
 from msgspec import structs
 
 from mcs.events.decisions import PodPlaced
-from mcs.planning.engine import WORKLOAD_PLACEMENT, create_empty_federation, decide_until_stable
+from mcs.planning.engine import create_empty_federation, decide_until_stable
 from mcs.planning.estimate.workload_simulation import create_simulation_policy, submit_pods
 from mcs.planning.limits import MAX_NODES, check_limit
 from mcs.planning.statistics import compute_percentile
@@ -241,7 +241,7 @@ def _can_place_all(
     clusters = [ClusterDefinition(name=name, nodes=tuple(nodes[name])) for name in nodes]
     state = create_empty_federation(clusters, create_simulation_policy(policy))
     submit_pods(state, pods)
-    decisions = decide_until_stable(state, WORKLOAD_PLACEMENT)
+    decisions = decide_until_stable(state)
     return sum(isinstance(event, PodPlaced) for event in decisions) == len(pods)
 
 

@@ -21,7 +21,6 @@ from mcs.events import subjects
 from mcs.events.decisions import DEFAULT_POLICY, PodPlaced, Policy, Verdict
 from mcs.names import get_pool_of_prospective_node
 from mcs.planning.engine import (
-    WORKLOAD_PLACEMENT,
     ProgressCallback,
     SimulatedPodRun,
     SimulationEngine,
@@ -129,7 +128,6 @@ class WorkloadSimulation(SimulationEngine[int]):
     """Simulation that takes arrivals and durations from a workload, with an optional autoscaler."""
 
     ms_per_time_unit = 1000
-    placement_options = WORKLOAD_PLACEMENT
 
     def __init__(
         self,
@@ -158,7 +156,7 @@ class WorkloadSimulation(SimulationEngine[int]):
         """Return the result of the finished simulation."""
         # The reason why a pod waits was recorded when the pod arrived, and other pods were running
         # then. Update the reasons, so that they show why the remaining pods can never start.
-        decide_until_stable(self.state, WORKLOAD_PLACEMENT._replace(updates_reasons=True))
+        decide_until_stable(self.state)
         waiting = self.get_waiting_reasons(self._arrived)
         return WorkloadResult(
             workload=self._workload,

@@ -13,8 +13,8 @@ from typing import Final
 
 import msgspec
 
+from mcs.decisions.cycle import create_placement_cycle
 from mcs.decisions.cycle_budget import CycleBudget
-from mcs.decisions.placement.placement_cycle import PlacementCycle
 from mcs.decisions.reservations.releases import release_finished_reservations
 from mcs.events import subjects
 from mcs.events.decisions import Decision, PodPlaced
@@ -43,8 +43,6 @@ _WORK_PER_SPACING: Final = 2000
 _WORK_PER_CYCLE: Final = 10
 _EXACT_CYCLES: Final = 25
 """Number of initial cycles that are never postponed, so that short forecasts are exact."""
-_CYCLES_PER_SEARCH: Final = 5
-"""Number of cycles per search for better nodes to reserve, which is the costliest step."""
 _MAX_SIMILAR_WAITING_GROUPS: Final = 2
 
 # One future may create five pods for each pod that is running now, or 300 pods if that is more. It
@@ -88,9 +86,7 @@ class _PlacementSimulation(SimulationEngine[float]):
             self.work += _WORK_PER_CYCLE + len(state.backlog.queue.classes)
             budget = CycleBudget(state.policy)
             release_finished_reservations(state, budget)
-            is_complete = PlacementCycle(state, budget).place_without_deferring(
-                seeks_better_nodes=self._cycle_count % _CYCLES_PER_SEARCH == 0
-            )
+            is_complete = create_placement_cycle(state, budget).place_and_reserve()
             events = budget.accepted_decisions
             fold_decisions(state, events, state.decided.sequence + 1)
             decisions += events

@@ -141,7 +141,7 @@ class WhatIfRecorder(PlacementListener):
             nodes=self._nodes,
             runs=sorted(intervals, key=lambda interval: interval.begin_ms),
             waiting={
-                uid: proxy.deferred or {}
+                uid: self._state.backlog.get_recorded_verdicts(proxy)
                 for uid, (_, proxy) in self._arrivals.items()
                 if uid not in runs and uid not in deleted
             },

@@ -38,7 +38,6 @@ from mcs.events.observations import (
 from mcs.names import get_pool_of_prospective_node
 from mcs.planning.engine import (
     UNLIMITED,
-    WORKLOAD_PLACEMENT,
     ProgressCallback,
     SimulationEngine,
     remove_policy_limits,
@@ -124,7 +123,6 @@ class _RecordingSimulation(SimulationEngine[int]):
 
     ms_per_time_unit = 1
     reports_delegates = False
-    placement_options = WORKLOAD_PLACEMENT
 
     def __init__(self, recording: WhatIfRecording, change: WhatIfChange) -> None:
         state = deserialize_state(recording.initial_state)

@@ -105,10 +105,11 @@ def create_pending_summarizer(state: State) -> Callable[[Proxy], str]:
     def summarize(proxy: Proxy) -> str:
         if proxy.gated:
             return f"blocked by scheduling gate {', '.join(proxy.blocking_scheduling_gates)}"
-        if proxy.deferred_group is not None:
-            return format_group_verdict(proxy.deferred_group)
-        if (verdicts := proxy.deferred) is None:
+        if (waiting := state.backlog.get_waiting_reasons(proxy)) is None:
             return NOT_CONSIDERED
+        verdicts, group_verdict = waiting
+        if group_verdict is not None:
+            return format_group_verdict(group_verdict)
         known = by_pod.get(proxy.uid)
         if known is None or known[0] is not verdicts:
             pods = state.backlog.queue.get_equivalence_class(proxy.uid)

@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.groups.gang_scheduling import GangOutcome
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.decisions import GroupTooLarge, Policy, Verdict
@@ -315,12 +315,12 @@ def sum_target_capacity(state: State) -> Resources:
 def _build_waiting_pods(
     state: State, forecasts: Mapping[str, Forecast], wanted: StatusFilter, max_explained: int
 ) -> tuple[WaitingPod, ...]:
-    selector = ClusterSelector(state, apart=True)
+    selector = Evaluator(state, is_private=True)
     summarize = create_pending_summarizer(state)
     proxies = (each for each in list_waiting_proxies(state) if wanted.includes(each.namespace))
     rows = []
     for number, proxy in enumerate(proxies):
-        verdicts: dict[str, Verdict] = proxy.deferred or {}
+        verdicts: dict[str, Verdict] = state.backlog.get_recorded_verdicts(proxy)
         reasons: dict[str, str] = {}
         if number < max_explained and not proxy.blocking_scheduling_gates:
             # Evaluating every gang would be slow, so reuse the verdicts of the last deferral.

@@ -214,9 +214,10 @@ def _describe_verdicts(state: State, group: PendingGroup) -> str:
     The text names the clusters only if there are few clusters and their verdicts differ.
     """
     pod = group.pods[0]
-    if pod.gated or not pod.deferred:
+    recorded = state.backlog.get_recorded_verdicts(pod)
+    if pod.gated or not recorded:
         return group.summary
-    verdicts = correct_older_verdicts(state, pod, pod.deferred)
+    verdicts = correct_older_verdicts(state, pod, recorded)
     words = Counter(format_verdict(verdict) for verdict in verdicts.values())
     if len(words) == 1:
         return next(iter(words))

@@ -14,7 +14,7 @@ from rich.console import Group, RenderableType
 
 from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion, fits_empty_node
 from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.events.decisions import Excluded, Verdict
 from mcs.projections.placement import Placement
 from mcs.projections.proxy import Proxy
@@ -99,7 +99,7 @@ def find_placement_options(state: State, proxy: Proxy) -> PlacementOptions:
     verdicts: Mapping[str, Verdict] = {}
     if proxy.source in state.membership.members:
         pods = state.backlog.queue.compute_equivalence_class(proxy)
-        verdicts = ClusterSelector(state, apart=True).get_verdicts(pods)
+        verdicts = Evaluator(state, is_private=True).get_verdicts(pods)
     return PlacementOptions(verdicts, fitting_nodes, frozenset(state.inventory.placed))
 
 

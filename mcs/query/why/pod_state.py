@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from mcs.decisions.evaluation.evaluator import ClusterSelector
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.lifecycle.local_wait import is_lasting_exclusion
 from mcs.lifecycle.reason_text import format_pool
 from mcs.lifecycle.user_messages import format_delegate_blocker
@@ -72,7 +72,7 @@ def describe_inferred_group(state: State, proxy: Proxy) -> tuple[TextPiece, ...]
     if pods is None or not is_known or proxy.group is None or not proxy.group.inferred:
         return ()
     name = proxy.group.name
-    pinned, verdicts = judge_follower(state, ClusterSelector(state, apart=True), proxy, pods)
+    pinned, verdicts = judge_follower(state, Evaluator(state, is_private=True), proxy, pods)
     if not pinned.key.led:
         return (f", as a member of its group {name}",)
     where = cluster(pinned.key.pin)

@@ -2,7 +2,8 @@
 
 import pytest
 
-from mcs.decisions.evaluation.evaluator import ClusterSelector, NodeChoice
+from mcs.decisions.capacity.node_chooser import NodeChoice
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.events.constraints import Constraints, NodeSelectorTerm, Preference, Requirement
 from mcs.events.decisions import Fits, Insufficient, Policy
 from mcs.quantities import MAX_AMOUNT
@@ -39,13 +40,13 @@ def test_each_pod_goes_to_the_cluster_that_fits_most_replicas_until_all_are_full
     made = world()
     one, n1, n2 = NodeChoice("c1", "n1"), NodeChoice("c2", "n1"), NodeChoice("c2", "n2")
 
-    found = places(ClusterSelector(made.state), line(made), 9)
+    found = places(Evaluator(made.state), line(made), 9)
     assert found == [n1, n2, n1, n2, one, n1, one, n2, None]
 
 
 def test_the_cluster_selector_can_be_restricted_to_a_given_list_of_clusters():
     made = world()
-    choosing = ClusterSelector(made.state)
+    choosing = Evaluator(made.state)
 
     assert choosing.choose(line(made), ["c1"]) == NodeChoice("c1", "n1")
     assert choosing.choose(line(made), []) is None
@@ -54,7 +55,7 @@ def test_the_cluster_selector_can_be_restricted_to_a_given_list_of_clusters():
 
 def test_undone_reservations_free_their_capacity():
     made = world()
-    choosing = ClusterSelector(made.state)
+    choosing = Evaluator(made.state)
     before = [choosing.count_replicas(line(made), name) for name in ("c1", "c2")]
     booked = [each for each in places(choosing, line(made), 9) if each is not None]
     assert [choosing.count_replicas(line(made), name) for name in ("c1", "c2")] == [0, 0]
@@ -70,7 +71,7 @@ def test_a_full_preferred_cluster_is_chosen_again_after_a_reservation_in_it_is_c
     preferred = (Preference(weight=100, term=NodeSelectorTerm(labels=(there,))),)
     made = world(proxy(requests=BIG, constraints=Constraints(preferred=preferred)), score=score)
     made.join("c3", node(cpu=300, labels={"zone": "a"}))
-    choosing, full = ClusterSelector(made.state), NodeChoice("c3", "n1")
+    choosing, full = Evaluator(made.state), NodeChoice("c3", "n1")
     choosing.book(full, BIG)
     assert choosing.choose(line(made)).target != "c3"
     choosing.cancel_booking(full, BIG)
@@ -88,13 +89,13 @@ def test_a_preferred_node_affinity_with_the_maximum_weight_selects_the_matching_
     made = world(proxy(requests=BIG, constraints=Constraints(preferred=preferred)))
     made.join("c3", node(cpu=600, labels={"zone": "a"}))
 
-    found = places(ClusterSelector(made.state), line(made), 3)
+    found = places(Evaluator(made.state), line(made), 3)
     assert [choice.target for choice in found] == ["c3", "c3", "c2"]
 
 
 def test_reservations_in_an_isolated_cluster_selector_do_not_affect_other_selectors():
     made = world()
-    choosing, apart = ClusterSelector(made.state), ClusterSelector(made.state, apart=True)
+    choosing, apart = Evaluator(made.state), Evaluator(made.state, is_private=True)
     places(choosing, line(made), 3)
     places(apart, line(made), 9)
 
@@ -104,15 +105,15 @@ def test_reservations_in_an_isolated_cluster_selector_do_not_affect_other_select
 
 def test_a_new_cluster_selector_does_not_see_the_reservations_of_the_previous_selector():
     made = world()
-    places(ClusterSelector(made.state), line(made), 9)
+    places(Evaluator(made.state), line(made), 9)
 
-    assert ClusterSelector(made.state).choose(line(made)) == NodeChoice("c2", "n1")
+    assert Evaluator(made.state).choose(line(made)) == NodeChoice("c2", "n1")
 
 
 @pytest.mark.parametrize("score", ["most-replicas", "binpack", "prefer:c1"])
 def test_the_chosen_cluster_has_the_best_score_among_those_where_the_pod_fits(score):
     made = world(score=score)
-    choosing = ClusterSelector(made.state)
+    choosing = Evaluator(made.state)
     ranking = choosing.score_clusters(line(made))
     assert set(ranking) == {"c1", "c2"}
     assert choosing.choose(line(made)).target == max(ranking, key=lambda n: (ranking[n], n == "c1"))
@@ -123,7 +124,7 @@ def test_the_chosen_cluster_has_the_best_score_among_those_where_the_pod_fits(sc
 
 def test_verdicts_take_reservations_into_account():
     made = world()
-    choosing = ClusterSelector(made.state)
+    choosing = Evaluator(made.state)
     assert choosing.get_verdicts(line(made)) == {"c1": Fits(), "c2": Fits()}
     places(choosing, line(made), 9)
     reasons = choosing.get_verdicts(line(made))
@@ -134,30 +135,30 @@ def test_verdicts_take_reservations_into_account():
 
 def test_verdicts_reflect_changes_between_cycles():
     made = world(proxy(requests={"cpu": 5000}))
-    assert ClusterSelector(made.state).get_verdicts(line(made))["c2"] == Insufficient(
+    assert Evaluator(made.state).get_verdicts(line(made))["c2"] == Insufficient(
         resource="cpu", exceeds_nodes=True
     )
     made.capacity("c2", node(cpu=9000))
-    assert ClusterSelector(made.state).get_verdicts(line(made))["c2"] == Fits()
+    assert Evaluator(made.state).get_verdicts(line(made))["c2"] == Fits()
     made.state.membership.members["c2"].lost = True
 
-    assert ClusterSelector(made.state).get_verdicts(line(made))["c2"] == excluded("cluster-lost")
+    assert Evaluator(made.state).get_verdicts(line(made))["c2"] == excluded("cluster-lost")
 
 
 def test_a_pod_pinned_to_an_unknown_cluster_gets_the_verdict_no_such_target_cluster():
     made = world(proxy(requests=BIG, pinned_to="c9"))
-    reasons = ClusterSelector(made.state).get_verdicts(line(made))
+    reasons = Evaluator(made.state).get_verdicts(line(made))
 
     assert reasons["c9"] == excluded("no-such-target-cluster")
     assert reasons["c1"] == excluded("pinned-elsewhere", "c9")
-    assert ClusterSelector(made.state).list_allowed_clusters(line(made)) == ()
+    assert Evaluator(made.state).list_allowed_clusters(line(made)) == ()
 
 
 def test_the_cluster_selectors_version_changes_when_capacity_pods_cordons_or_the_policy_change():
     made = world()
 
     def stands():
-        return ClusterSelector(made.state).get_cache_key(made.state)
+        return Evaluator(made.state).get_cache_key(made.state)
 
     seen = [stands()]
     assert stands() == seen[0]
@@ -177,5 +178,5 @@ def test_without_target_clusters_no_pod_is_placed():
     alone = World()
     alone.join("c1", roles=("source",))
 
-    assert ClusterSelector(alone.state).choose(line(made)) is None
-    assert ClusterSelector(alone.state).get_verdicts(line(made)) == {}
+    assert Evaluator(alone.state).choose(line(made)) is None
+    assert Evaluator(alone.state).get_verdicts(line(made)) == {}

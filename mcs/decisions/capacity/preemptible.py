@@ -1,0 +1,199 @@
+"""The capacity that preemption could free on each node, as arrays that outlive a cycle.
+
+kube-scheduler does not preempt pods to free DRA devices, so a victim's devices count as still used.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cached_property
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from mcs.decisions.capacity.node_chooser import NodeChoice
+from mcs.decisions.capacity.node_columns import CapacityColumns
+from mcs.decisions.capacity.placed_pods import PlacedPods
+from mcs.decisions.capacity.priorities import (
+    NO_PREEMPTION,
+    PriorityTable,
+    clamp_priority,
+    get_priorities_version,
+)
+from mcs.decisions.capacity.scores import ClusterScores
+from mcs.kubernetes.objects.devices import select_device_requests
+from mcs.projections.equivalence import EquivalenceKey
+from mcs.projections.node_usage import Rows, wrap_int64
+from mcs.projections.nodes import NodeState
+from mcs.projections.state import State
+from mcs.quantities import MAX_AMOUNT, PODS, Resources
+
+_MAX_CACHED_PRIORITIES: Final = 32
+
+
+class VictimCandidate(NamedTuple):
+    """A pod on a node that could be preempted.
+
+    Its `id` is the placement id, or the UID for a pod that mcs does not manage.
+    """
+
+    priority: int
+    id: str
+    requests: Resources
+
+
+class PreemptibleUsage:
+    """The resources that the pods below a certain priority use on each node.
+
+    Attributes:
+        priorities: That priority in each cluster.
+        amounts: The summed requests of those pods, by resource and row.
+        lowest: The lowest priority of those pods in each row.
+        highest: Their highest priority in each row.
+        has_victims: For each cluster, whether it has any such pod.
+        free: The array of free capacity whose layout `amounts` has.
+        seen: The number of entries of `CapacityColumns.reported` that the arrays include.
+    """
+
+    def __init__(self, columns: CapacityColumns, priorities: tuple[int, ...]) -> None:
+        self.priorities = np.array(priorities, np.int64)
+        self.amounts = np.zeros_like(columns.free)
+        self.lowest, self.highest = np.zeros((2, len(columns.nodes)), np.int64)
+        self.has_victims = np.zeros(len(priorities), np.bool_)
+        self.free = columns.free
+        self.seen = -1
+
+
+class _UsageCache(dict[tuple[int, ...], PreemptibleUsage]):
+    """The preemptible usage for each list of priorities."""
+
+
+class RunningPods:
+    """The pods that use the real nodes, as one cycle sees them."""
+
+    def __init__(self, state: State, scores: ClusterScores) -> None:
+        self._state = state
+        self._scores = scores
+        self._columns = scores.columns
+        self._on_nodes: dict[NodeChoice, list[VictimCandidate]] = {}
+
+    @cached_property
+    def placed(self) -> PlacedPods:
+        """The index of the elected pods."""
+        placed = self._scores.get_cache(PlacedPods)
+        placed.refresh(self._state, self._columns)
+        return placed
+
+    @cached_property
+    def version(self) -> object:
+        """A value that changes whenever the priorities of pods could change."""
+        return get_priorities_version(self._state)
+
+    @cached_property
+    def _priorities(self) -> PriorityTable:
+        return self._scores.get_cache(PriorityTable, self.version)
+
+    def list_preempting_priorities(self, pods: EquivalenceKey) -> tuple[int, ...]:
+        """Return the priority with which pods preempt in each cluster, or () if they never do."""
+        return self._priorities.list_preempting_priorities(
+            self._state, self._columns.clusters, pods
+        )
+
+    def list_on_node(self, node: NodeChoice) -> list[VictimCandidate]:
+        """Return the pods on a node, with the requests that their preemption would free."""
+        if node not in self._on_nodes:
+            inventory = self._state.inventory
+            number = inventory.usage[node.target].get_node_number(node.node)
+            pods = [*self._list_elected(*node), *inventory.pods.list_on_node(number)]
+            state = inventory.nodes[node.target][node.node]
+            self._on_nodes[node] = [
+                VictimCandidate(
+                    priority, id, requests | dict.fromkeys(self._list_kept(requests, state), 0)
+                )
+                for priority, id, requests in pods
+            ]
+        return self._on_nodes[node]
+
+    def get_preemptible(self, priorities: tuple[int, ...]) -> PreemptibleUsage:
+        """Return what a pod with these priorities could free by preemption on each node."""
+        columns, cache = self._columns, self._scores.get_cache(_UsageCache, self.version)
+        usage = cache.get(priorities)
+        if usage is None or usage.free is not columns.free:
+            if len(cache) >= _MAX_CACHED_PRIORITIES:
+                cache.popitem()
+            usage = cache[priorities] = PreemptibleUsage(columns, priorities)
+        # Refreshing the index of the elected pods can report further rows, so it must come first.
+        _ = self.placed
+        rows = columns.reported.list_since(usage.seen)
+        usage.seen = columns.reported.count
+        if rows != []:
+            self._recompute(usage, list(range(len(columns.nodes)) if rows is None else set(rows)))
+        return usage
+
+    def _recompute(self, usage: PreemptibleUsage, changed: list[int]) -> None:
+        columns = self._columns
+        usage.amounts[:, changed] = 0
+        usage.lowest[changed], usage.highest[changed] = MAX_AMOUNT, NO_PREEMPTION
+        rows, indexes, kinds = self._select_pods(changed)
+        priorities = np.array([clamp_priority(priority) for priority, _ in kinds], np.int64)[
+            indexes
+        ]
+        is_lower = priorities < usage.priorities[columns.place[rows]]
+        if is_lower.any():
+            rows, indexes, priorities = rows[is_lower], indexes[is_lower], priorities[is_lower]
+            np.minimum.at(usage.lowest, rows, priorities)
+            np.maximum.at(usage.highest, rows, priorities)
+            self._add_requests(usage, rows, indexes, [requests for _, requests in kinds])
+        for number in set(columns.place[changed].tolist()):
+            usage.has_victims[number] = usage.amounts[0, columns.rows[number]].any()
+
+    def _add_requests(
+        self, usage: PreemptibleUsage, rows: Rows, indexes: Rows, kinds: list[Resources]
+    ) -> None:
+        columns = self._columns
+        for name in columns.resources.keys() & {PODS}.union(*kinds):
+            if not self._list_kept({name: 1}, None):
+                amounts = [wrap_int64(each.get(name, 0) + (name == PODS)) for each in kinds]
+                line = usage.amounts[columns.resources[name]]
+                np.add.at(line, rows, np.array(amounts, np.int64)[indexes])
+        for row in set(rows.tolist()):
+            if (node := columns.nodes[row]) is not None and node.dra_resources:
+                usage.amounts[columns.get_resource_indexes(self._list_kept({}, node)), row] = 0
+
+    def _select_pods(self, changed: list[int]) -> tuple[Rows, Rows, list[tuple[int, Resources]]]:
+        """Return the row and the kind of each pod in some rows, and the list of those kinds.
+
+        A kind is a pair of priority and requests.
+        """
+        columns, inventory = self._columns, self._state.inventory
+        rows, numbers = [], []
+        elected: list[tuple[int, int, Resources]] = []
+        for row, place in zip(changed, columns.place[changed].tolist(), strict=True):
+            table, index = inventory.usage[columns.clusters[place]], row - columns.rows[place].start
+            if 0 <= index < len(table.names) and table.names[index]:
+                rows.append(row)
+                numbers.append(table.places[index])
+                on_node = self._list_elected(table.cluster, table.names[index])
+                elected += ((row, priority, requests) for priority, _, requests in on_node)
+        nodes, indexes, kinds = inventory.pods.select_on_nodes(numbers)
+        elected_rows = np.array([each[0] for each in elected], np.intp)
+        return (
+            np.concatenate((np.array(rows, np.intp)[nodes], elected_rows)),
+            np.concatenate((indexes, len(kinds) + np.arange(len(elected)))),
+            kinds + [each[1:] for each in elected],
+        )
+
+    def _list_elected(self, cluster: str, node: str) -> Iterator[tuple[int, str, Resources]]:
+        for id, pod in self.placed.by_node.get((cluster, node), {}).items():
+            priority = pod.priority
+            if isinstance(priority, str):
+                resolved = self._priorities.resolve(self._state, cluster, priority)
+                priority = resolved.priority if resolved is not None else None
+            if priority is not None:
+                yield priority, id, pod.requests
+
+    def _list_kept(self, requests: Resources, node: NodeState | None) -> list[str]:
+        """Return the resources that a victim keeps, because they stand for DRA devices."""
+        if not self._state.features.unpreemptible_devices:
+            return []
+        return [*select_device_requests(requests), *(node.dra_resources if node else ())]

@@ -1,0 +1,95 @@
+"""Resolves the PriorityClass of a pod in each cluster, for preemption.
+
+A pod's priority in a cluster is the value that its PriorityClass has in that cluster.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
+
+from mcs.events.constraints import Dependency
+from mcs.events.object_values import ReportedPriorityClass
+from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
+from mcs.projections.equivalence import EquivalenceKey
+from mcs.projections.state import State
+from mcs.quantities import MAX_AMOUNT
+
+NO_PREEMPTION: Final = -(1 << 63)
+"""The priority of a pod in a cluster where it cannot preempt. No running pod has a lower one."""
+
+_NO_CLASS: Final = ReportedPriorityClass(priority=0)
+"""The class of a pod that names none, in a cluster without a default class."""
+
+
+class ResolvedPriority(NamedTuple):
+    """The priority and preemption policy that a PriorityClass has in one cluster."""
+
+    priority: int
+    preempts: bool
+
+
+class PriorityTable:
+    """A cache of priorities, which is valid while `get_priorities_version` stays the same."""
+
+    def __init__(self) -> None:
+        self._classes: dict[str, dict[str, ReportedPriorityClass]] = {}
+        self._preempting: dict[str, tuple[int, ...]] = {}
+
+    def resolve(self, state: State, cluster: str, class_name: str) -> ResolvedPriority | None:
+        """Resolve a PriorityClass in a cluster, or return None if its priority is not known."""
+        classes = self._get_classes(state, cluster)
+        # If a cluster has several default PriorityClasses, use the first that was reported.
+        # Kubernetes uses the lowest priority, but changing this rule would make recorded decisions
+        # irreproducible.
+        reported = (
+            classes.get(class_name)
+            if class_name
+            else next((each for each in classes.values() if each.is_default), _NO_CLASS)
+        )
+        if reported is None or reported.priority is None:
+            return None
+        return ResolvedPriority(reported.priority, reported.preempts)
+
+    def list_preempting_priorities(
+        self, state: State, clusters: Sequence[str], pods: EquivalenceKey
+    ) -> tuple[int, ...]:
+        """Return the priority with which pods preempt in each cluster, or () if they never do."""
+        name = get_priority_class_name(pods.needs)
+        # A PriorityClass that never preempts in the source must not preempt in any other cluster.
+        in_source = self.resolve(state, pods.source, name)
+        if in_source is not None and not in_source.preempts:
+            return ()
+        if name not in self._preempting:
+            lowest = state.inventory.pods.lowest_priority
+            values = tuple(self._find_priority(state, each, name, lowest) for each in clusters)
+            self._preempting[name] = values if set(values) - {NO_PREEMPTION} else ()
+        return self._preempting[name]
+
+    def _find_priority(self, state: State, cluster: str, class_name: str, lowest: int) -> int:
+        resolved = self.resolve(state, cluster, class_name)
+        # An unknown priority counts as 0, which has no effect because `lowest` is at most 0.
+        known = (each.priority or 0 for each in self._get_classes(state, cluster).values())
+        if resolved is None or not resolved.preempts or resolved.priority <= min([lowest, *known]):
+            return NO_PREEMPTION
+        return clamp_priority(resolved.priority)
+
+    def _get_classes(self, state: State, cluster: str) -> dict[str, ReportedPriorityClass]:
+        if cluster not in self._classes:
+            self._classes[cluster] = state.objects.list_priority_classes(cluster)
+        return self._classes[cluster]
+
+
+def get_priorities_version(state: State) -> object:
+    """Return a value that changes whenever a result of a `PriorityTable` could change."""
+    return state.objects.changes.get(""), state.inventory.pods.lowest_priority, state.schema
+
+
+def get_priority_class_name(needs: Iterable[Dependency]) -> str:
+    """Return the PriorityClass among the objects that a pod needs, or "" if it names none."""
+    return next((each.name for each in needs if each.kind == PRIORITY_CLASS), "")
+
+
+def clamp_priority(priority: int) -> int:
+    """Limit a reported priority to the range that fits into an array."""
+    return max(-MAX_AMOUNT, min(priority, MAX_AMOUNT))

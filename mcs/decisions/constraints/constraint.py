@@ -1,0 +1,155 @@
+"""The interface of a constraint, which is a rule that limits where pods may run.
+
+To add a rule, subclass `Constraint` in a new module, override the methods that the rule needs, and
+add the class to `registry`. Single pods, groups, preemption, scale-up, relocation, reservations and
+all explanations then obey the rule, because they share one `Evaluator`.
+
+A constraint receives a whole equivalence class, and is never called for a single node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from typing import Final, NamedTuple, Protocol
+
+from mcs.decisions.capacity.node_chooser import NodeChoice, NodeChooser
+from mcs.decisions.capacity.preemptible import RunningPods
+from mcs.decisions.capacity.scores import ClusterScores
+from mcs.decisions.policies.candidates import Column
+from mcs.events.constraints import Requirement
+from mcs.events.decisions import Excluded
+from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey, VerdictsByCluster
+from mcs.projections.membership import ClusterMember
+from mcs.projections.state import State
+
+
+class FleetView(Protocol):
+    """The part of the cycle's `Evaluator` that a constraint may use.
+
+    Attributes:
+        clusters: The names of the targets, sorted. Arrays with a value per cluster have this order.
+        scores: The capacity of the real nodes, including the bookings of this cycle.
+    """
+
+    state: State
+    clusters: tuple[str, ...]
+    scores: ClusterScores
+    running: RunningPods
+
+    @property
+    def prospective(self) -> NodeChooser | None:
+        """The nodes that autoscalers can add, or None if no cluster can scale up."""
+
+    def read_hint(self, hint: Hint) -> object:
+        """Return the value that a hint has in this cycle."""
+
+    def list_allowed_clusters(self, pods: EquivalenceClass) -> tuple[str, ...]:
+        """Return the clusters that no constraint excludes for these pods."""
+
+    def adapt(self, pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
+        """Return the pods with the requests and node constraints that they have in a cluster."""
+
+    def score_clusters(self, pods: EquivalenceClass) -> dict[str, int]:
+        """Return the score of each cluster that can run one more of these pods."""
+
+
+class Hint(NamedTuple):
+    """A part of the state whose change can make a refused pod fit.
+
+    This corresponds to a queueing hint of kube-scheduler. Each cycle calls
+    `read(fleet, *arguments)`, and tries the refused pods again if the result has changed.
+    """
+
+    read: Callable[..., object]
+    arguments: tuple[Hashable, ...] = ()
+
+
+EVERY_CYCLE: Final = Hint(lambda _: object())
+"""The hint whose value differs in each cycle."""
+
+
+class PodBooking(NamedTuple):
+    """A pod that a cycle has placed or is trying out.
+
+    Attributes:
+        pods: The pod's class, adapted to the cluster.
+        node: The cluster and the node. The node is empty for a pod that waits in its source.
+        is_joint: Whether the pod is booked together with the other members of its group.
+    """
+
+    pods: EquivalenceClass
+    node: NodeChoice
+    is_joint: bool = False
+
+
+class Constraint:
+    """A rule that limits where pods may run. Each cycle creates its own instance."""
+
+    def __init__(self, fleet: FleetView) -> None:
+        self.fleet = fleet
+        self.state = fleet.state
+
+    def applies_to(self, pods: EquivalenceClass) -> bool:
+        """Return False if the rule has no effect on these pods, which saves the other calls."""
+        return True
+
+    def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
+        """Return the parts of the state on which the rule's results for these pods depend.
+
+        The free capacity, the pods themselves and cluster-scoped objects need no hint. The default
+        is always correct, but makes every cycle evaluate the pods again.
+        """
+        return (EVERY_CYCLE,)
+
+    def find_exclusion(self, pods: EquivalenceClass, target: ClusterMember) -> Excluded | None:
+        """Return why the pods may not run in a target, or None if they may.
+
+        The result is cached until a hint changes, so it must not depend on bookings.
+        """
+        return None
+
+    def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
+        """Return the properties of the pods on which `find_exclusion` depends.
+
+        All classes with the same result share their cached exclusions.
+        """
+        return pods
+
+    def adapt(self, pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
+        """Return the pods with the requests and node constraints that they have in a cluster.
+
+        A rule restricts the nodes of a cluster by adding a node affinity or a node selector here.
+        """
+        return pods
+
+    def restrict_new_nodes(self, pods: EquivalenceClass) -> Sequence[Requirement]:
+        """Return the label requirements for any node that an autoscaler adds for the pods."""
+        return ()
+
+    def list_stages(self, pods: EquivalenceClass) -> Iterable[EquivalenceClass]:
+        """Return variants of the pods to try in turn, from the most to the least restricted.
+
+        The result may depend on bookings. For a group, only the clusters of a stage apply.
+        """
+        return (pods,)
+
+    def count_allowed(self, pods: EquivalenceClass) -> Column | None:
+        """Return how many more of these pods may run in each cluster, or None for no limit."""
+        return None
+
+    def book(self, booking: PodBooking) -> None:
+        """Count a pod for the rest of the cycle."""
+
+    def unbook(self, booking: PodBooking) -> None:
+        """Stop counting a pod that was booked in this cycle, or that was placed earlier."""
+
+    def list_booking_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
+        """Return the hints of the refused pods that may fit once one of these pods is placed."""
+        return self.list_hints(pods)
+
+    def explain(self, pods: EquivalenceClass, verdicts: VerdictsByCluster) -> VerdictsByCluster:
+        """Return new verdicts for the clusters that the rule's stages or counts rule out.
+
+        `verdicts` has the results so far. It can cover only some of the clusters.
+        """
+        return {}

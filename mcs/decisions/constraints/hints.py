@@ -1,0 +1,42 @@
+"""The hints that several constraints use (see `Hint`)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from mcs.decisions.constraints.constraint import FleetView, Hint
+
+
+def watch_namespace(namespace: str) -> Hint:
+    """Return the hint for the reported objects of a namespace, in any cluster."""
+    return Hint(_count_object_changes, (namespace,))
+
+
+def _count_object_changes(fleet: FleetView, namespace: str) -> int:
+    return fleet.state.objects.changes.get(namespace)
+
+
+def _describe_members(fleet: FleetView) -> object:
+    return [
+        (
+            (name, each.lost, each.left, each.removed, each.removing, each.is_capacity_known),
+            (each.cordoned, each.heartbeat.relay, each.heartbeat.reservable_percent),
+            each.cordons.copy(),
+        )
+        for name, each in fleet.state.membership.members.items()
+    ]
+
+
+def _describe_nodes(fleet: FleetView) -> object:
+    real, state = sum(fleet.scores.columns.node_reports), fleet.state
+    if fleet.prospective is None:
+        return real
+    pools = {key: pool.seen for key, pool in state.inventory.prospects.pools.items()}
+    return real, pools, state.rests.get_node_pool_backoffs(state.elapsed_ms)
+
+
+CLUSTER_STATUS: Final = Hint(_describe_members)
+"""The hint for the status, the cordons and the settings of all clusters."""
+
+NODE_PROPERTIES: Final = Hint(_describe_nodes)
+"""The hint for the labels, taints and sizes of all nodes and node pools."""

@@ -1,0 +1,1 @@
+"""The logic of earlier schedulers, which is needed only to recompute the cycles of their logs."""

@@ -1,0 +1,11 @@
+"""Remembers the refused pods, so that a cycle tries only those that a change could help.
+
+This corresponds to the pool of unschedulable pods in kube-scheduler. Here it is only a cache: a
+scheduler that has just restored a snapshot tries every pod, and reaches the same decisions.
+
+    refusal     describes a class that was refused, and the changes that can make it fit
+    room_table  finds the refused classes that fit on some changed nodes, with arrays
+    lot         holds the refusals from one cycle to the next
+    changes     finds out what has changed since the last cycle
+    wakeups     gives a turn to the classes that those changes could help
+"""

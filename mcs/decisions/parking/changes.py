@@ -1,0 +1,206 @@
+"""Finds out what has changed since the last cycle, and wakes the refusals that depend on it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+import numpy as np
+
+from mcs.decisions.capacity.node_columns import CapacityColumns
+from mcs.decisions.capacity.shapes import PassFlags
+from mcs.decisions.constraints.constraint import Hint
+from mcs.decisions.constraints.hints import CLUSTER_STATUS
+from mcs.decisions.constraints.registry import CONSTRAINTS
+from mcs.decisions.constraints.source_limits import watch_limit
+from mcs.decisions.evaluation.evaluator import Evaluator
+from mcs.decisions.parking.lot import ParkingLot
+from mcs.decisions.parking.refusal import Refusal
+from mcs.decisions.queue.order import Rank
+from mcs.events.decisions import ReservedNode
+from mcs.projections.equivalence import EquivalenceClass
+from mcs.projections.nodes import NodeState
+from mcs.projections.state import State
+from mcs.quantities import Resources
+
+
+def watch_reservation(uid: str) -> Hint:
+    """Return the hint that the cycle signals when the reservation of a pod moves or ends."""
+    return Hint(_read_nothing, ("holder", uid))
+
+
+def watch_reserved_nodes(cluster: str) -> Hint:
+    """Return the hint that the cycle signals when nodes of a cluster become reserved."""
+    return Hint(_read_nothing, ("cluster", cluster))
+
+
+def _read_nothing(*_: object) -> None:
+    """Return a constant, for the hints that are signaled instead of read."""
+
+
+class _SeenReservation(NamedTuple):
+    """The properties of a reservation that affect other pods."""
+
+    source: str
+    rank: Rank
+    start_by_s: int
+    nodes: tuple[ReservedNode, ...]
+    node_states: list[NodeState | None]
+
+
+class ChangeTracker:
+    """The parking lot of a state, and how much of that state the last cycle has seen.
+
+    Attributes:
+        rows: The real nodes that have changed since a cycle last reached the end of the queue.
+        placed: The pods that the last cycle has placed, with their earlier number of attempts.
+        quiet_version: The version of the state and of the reviews, if the last cycle had no result.
+    """
+
+    def __init__(self) -> None:
+        self.lot = ParkingLot(0)
+        self.rows: set[int] = set()
+        self.placed: dict[str, int] = {}
+        self.quiet_version: object = None
+        self._settings: object = None
+        self._seen_pods = self._seen_rows = self._seen_new_rows = -1
+        self._overcommitments: dict[int, list[Resources]] = {}
+        self._has_victims: dict[tuple[int, ...], PassFlags] = {}
+        self._reservations: dict[str, _SeenReservation] = {}
+
+    def catch_up(self, evaluator: Evaluator) -> None:
+        """Wake the classes that the changes of the state affect, and collect the changed nodes."""
+        state, growth = evaluator.state, evaluator.prospective
+        queue, columns = state.backlog.queue, evaluator.scores.columns
+        uids = queue.changes.list_since(self._seen_pods)
+        if uids is None or not self.lot.refusals or not self._is_lot_valid(evaluator):
+            self.lot = ParkingLot(len(evaluator.clusters))
+            self.lot.awake.update(queue.classes.values())
+            self._settings = None
+            self.rows.clear()
+            self._has_victims.clear()
+        else:
+            self._follow_pods(state, set(uids))
+            self._follow_hints(evaluator)
+            self._follow_real_nodes(evaluator)
+            if growth is not None:
+                self._follow_new_nodes(growth.scores.columns)
+        self.placed = {}
+        self._seen_pods, self._seen_rows = queue.changes.count, columns.reported.count
+        self._seen_new_rows = growth.scores.columns.reported.count if growth else -1
+        self._overcommitments = columns.overcommitments
+
+    def park(self, evaluator: Evaluator, refusal: Refusal) -> None:
+        """Add a refusal to the lot, and begin to track what it depends on."""
+        self.lot.add(evaluator, refusal)
+        self._settings = self._settings or _describe_settings(evaluator)
+        for each in filter(None, self.lot.table.priorities.keys() - self._has_victims.keys()):
+            self._has_victims[each] = evaluator.running.get_preemptible(each).has_victims.copy()
+
+    def wake(self, refusals: Iterable[Refusal]) -> list[EquivalenceClass]:
+        """Wake some refused classes and the other classes of their groups, and return them all."""
+        classes = [each.pods for refusal in refusals for each in self.lot.list_siblings(refusal)]
+        self.lot.awake.update(classes)
+        return classes
+
+    def compare_reservations(self, evaluator: Evaluator) -> tuple[set[Hint], set[int]]:
+        """Return the hints to signal and the rows that were released, since the last call."""
+        nodes, before = evaluator.state.inventory.nodes, self._reservations
+        self._reservations = {
+            uid: _SeenReservation(
+                event.source,
+                rank,
+                event.start_by_s,
+                event.nodes,
+                [nodes.get(node.cluster, {}).get(node.name) for node in event.nodes],
+            )
+            for uid, (rank, _, event) in evaluator.reserved.held.items()
+        }
+        hints, rows = set[Hint](), set[int]()
+        for uid, old in before.items():
+            for node in old.nodes if self._reservations.get(uid) != old else ():
+                hints |= {watch_reservation(uid), watch_limit(old.source, node.cluster)}
+                if (row := evaluator.scores.columns.find_row(node.cluster, node.name)) is not None:
+                    rows.add(row)
+        for uid, new in self._reservations.items():
+            if before.get(uid) != new:
+                hints.update(watch_reserved_nodes(node.cluster) for node in new.nodes)
+        return hints, rows
+
+    def _is_lot_valid(self, evaluator: Evaluator) -> bool:
+        proxies = evaluator.state.backlog.proxies
+        # The refusals rely on the placements of their cycle, which might not have been stored.
+        if any(
+            uid in proxies and proxies[uid].attempts == count for uid, count in self.placed.items()
+        ):
+            return False
+        is_bloated = self.lot.table.has_many_unused_profiles
+        return not is_bloated and self._settings == _describe_settings(evaluator)
+
+    def _follow_pods(self, state: State, uids: set[str]) -> None:
+        lot, stale = self.lot, set[Refusal]()
+        for uid in uids:
+            stale.update(lot.by_uid.get(uid, ()))
+            proxy = state.backlog.proxies.get(uid)
+            if proxy is not None and proxy.group is not None:
+                stale.update(lot.by_group.get(proxy.group_key, ()))
+            if (pods := state.backlog.queue.get_equivalence_class(uid)) is not None:
+                lot.awake.add(pods)
+        for refusal in stale:
+            lot.remove(refusal)
+        lot.awake = {pods for pods in lot.awake if pods.orders}
+        # A group is evaluated as a whole, so its classes wake together.
+        for pods in [each for each in lot.awake if each.key.group]:
+            self.wake(lot.by_group.get(state.backlog.proxies[pods.orders[0][2]].group_key, ()))
+
+    def _follow_hints(self, evaluator: Evaluator) -> None:
+        lot = self.lot
+        before, lot.hint_values = (
+            lot.hint_values,
+            {hint: evaluator.read_hint(hint) for hint in lot.by_hint},
+        )
+        for hint, value in lot.hint_values.items():
+            if value != before[hint]:
+                self.wake(lot.by_hint[hint])
+
+    def _follow_real_nodes(self, evaluator: Evaluator) -> None:
+        columns = evaluator.scores.columns
+        # Two changes affect all nodes of a cluster: its overcommitted nodes need less room
+        # elsewhere, or it gets the first pod that can be preempted.
+        clusters = [
+            number
+            for number, excess in self._overcommitments.items()
+            if columns.overcommitments.get(number) != excess
+        ]
+        before, self._has_victims = self._has_victims, {}
+        for each in filter(None, self.lot.table.priorities):
+            now = self._has_victims[each] = evaluator.running.get_preemptible(
+                each
+            ).has_victims.copy()
+            clusters += np.flatnonzero(now & ~before[each]).tolist()
+        for number in clusters:
+            self.rows.update(range(columns.rows[number].start, columns.rows[number].stop))
+        self.rows.update(_list_changed_rows(columns, self._seen_rows))
+
+    def _follow_new_nodes(self, columns: CapacityColumns) -> None:
+        if rows := _list_changed_rows(columns, self._seen_new_rows):
+            slots = self.lot.table.select_fitting_new_nodes(columns, np.array(rows, np.intp))
+            self.wake(self.lot.list_in_slots(slots))
+
+
+def _list_changed_rows(columns: CapacityColumns, seen: int) -> list[int]:
+    changed = columns.reported.list_since(seen)
+    rows = range(len(columns.nodes)) if changed is None else set(changed)
+    return [row for row in rows if columns.nodes[row] is not None]
+
+
+def _describe_settings(evaluator: Evaluator) -> object:
+    """Return the rarely changing inputs on which every refusal depends."""
+    return (
+        evaluator.state.policy,
+        evaluator.running.version,
+        evaluator.read_hint(CLUSTER_STATUS),
+        evaluator.prospective and evaluator.prospective.scores,
+        (type(evaluator.queue), evaluator.queue.get_version()),
+        tuple(CONSTRAINTS),
+    )

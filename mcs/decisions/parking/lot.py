@@ -1,0 +1,118 @@
+"""The refusals that outlive a cycle, with the indexes by which changes find them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from typing import TypeVar
+
+import numpy as np
+
+from mcs.decisions.constraints.constraint import Hint
+from mcs.decisions.evaluation.evaluator import Evaluator
+from mcs.decisions.parking.refusal import Refusal
+from mcs.decisions.parking.room_table import RoomTable, compute_room_need
+from mcs.decisions.queue.reviews import ReviewWindow, get_review_phase
+from mcs.projections.equivalence import EquivalenceClass
+from mcs.projections.groups import GroupKey
+from mcs.projections.node_usage import Rows
+
+_K = TypeVar("_K")
+
+
+class RefusalIndex(dict[_K, set[Refusal]]):
+    """Sets of refusals by some key. A key without refusals is dropped."""
+
+    def add(self, keys: Iterable[_K], refusal: Refusal) -> None:
+        """Index a refusal under several distinct keys."""
+        for key in keys:
+            self.setdefault(key, set()).add(refusal)
+
+    def remove(self, keys: Iterable[_K], refusal: Refusal) -> None:
+        """Undo a call of `add`."""
+        for key in keys:
+            self[key].remove(refusal)
+            if not self[key]:
+                del self[key]
+
+
+class ParkingLot:
+    """The last refusal of each equivalence class, and the classes that must be tried again.
+
+    Every waiting class has a refusal, is awake, or both.
+
+    Attributes:
+        refusals: The refusals by class.
+        awake: The classes that must be evaluated in their next turn.
+        slots: The slot of each refusal in `table`.
+        by_slot: The refusal in each slot.
+        by_uid: The refusals that depend on a pod, which is the refused pod or belongs to its group.
+        hint_values: The value of each hint when the last cycle read it.
+        fragile: The refusals that any change could alter.
+        paused: The refusals of the pods whose reservation has stalled.
+        unexplained: The refusals whose reasons must be recorded without waiting for a review.
+    """
+
+    def __init__(self, cluster_count: int) -> None:
+        self.refusals: dict[EquivalenceClass, Refusal] = {}
+        self.awake: set[EquivalenceClass] = set()
+        self.table = RoomTable(cluster_count)
+        self.slots: dict[Refusal, int] = {}
+        self.by_slot: dict[int, Refusal] = {}
+        self.by_uid: RefusalIndex[str] = RefusalIndex()
+        self.by_group: RefusalIndex[GroupKey] = RefusalIndex()
+        self.by_hint: RefusalIndex[Hint] = RefusalIndex()
+        self.hint_values: dict[Hint, object] = {}
+        self.fragile: set[Refusal] = set()
+        self.paused: set[Refusal] = set()
+        self.unexplained: set[Refusal] = set()
+        self._uids: dict[Refusal, set[str]] = {}
+
+    def add(self, evaluator: Evaluator, refusal: Refusal) -> None:
+        """Park a class that has no refusal yet."""
+        proxy = refusal.proxy
+        self.refusals[refusal.pods] = refusal
+        self.awake.discard(refusal.pods)
+        slot = self.table.add(compute_room_need(evaluator, refusal), get_review_phase(proxy.uid))
+        self.slots[refusal], self.by_slot[slot] = slot, refusal
+        uids = self._uids[refusal] = {proxy.uid}
+        if refusal.group is not None:
+            declared = evaluator.state.backlog.queue.groups[proxy.group_key].declared
+            uids.update(declared, (each.parent for each in declared.values() if each.parent))
+            self.by_group.add((proxy.group_key,), refusal)
+        self.by_uid.add(uids, refusal)
+        self.by_hint.add(refusal.hints, refusal)
+        self.hint_values.update((hint, evaluator.read_hint(hint)) for hint in refusal.hints)
+        if refusal.is_fragile:
+            self.fragile.add(refusal)
+        if proxy.paused_until_s:
+            self.paused.add(refusal)
+
+    def remove(self, refusal: Refusal) -> None:
+        """Forget a refusal, so that its class is awake."""
+        del self.refusals[refusal.pods]
+        self.awake.add(refusal.pods)
+        slot = self.slots.pop(refusal)
+        del self.by_slot[slot]
+        self.table.remove(slot)
+        self.by_uid.remove(self._uids.pop(refusal), refusal)
+        self.by_hint.remove(refusal.hints, refusal)
+        if refusal.group_key is not None:
+            self.by_group.remove((refusal.group_key,), refusal)
+        for each in (self.fragile, self.paused, self.unexplained):
+            each.discard(refusal)
+
+    def list_siblings(self, refusal: Refusal) -> Collection[Refusal]:
+        """Return the refusals of all classes in the same group, including this refusal."""
+        return (refusal,) if refusal.group_key is None else self.by_group[refusal.group_key]
+
+    def list_in_slots(self, slots: Rows) -> list[Refusal]:
+        """Return the refusals in some slots of the table."""
+        return list(map(self.by_slot.__getitem__, slots.tolist()))
+
+    def list_due(self, window: ReviewWindow) -> list[Refusal]:
+        """Return the refusals whose periodic review falls into a window."""
+        if not self.refusals:
+            return []
+        return self.list_in_slots(
+            np.flatnonzero(window.select(self.table.phases) & self.table.is_used)
+        )

@@ -1,0 +1,70 @@
+"""The record of an equivalence class whose next pod could not be placed."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import msgspec
+
+from mcs.decisions.constraints.constraint import Hint
+from mcs.decisions.groups.gang_scheduling import GangOutcome
+from mcs.decisions.queue.order import Rank
+from mcs.events.decisions import Excluded, GroupVerdict
+from mcs.projections.equivalence import EquivalenceClass, WaitingReasons
+from mcs.projections.groups import GroupKey
+from mcs.projections.proxy import Proxy
+
+
+class Refusal(msgspec.Struct, eq=False, kw_only=True):
+    """The result of the last attempt to place a class, and the changes that can alter it.
+
+    Attributes:
+        proxy: The pod that could not be placed.
+        rank: The rank of that pod.
+        pods: The pod's class.
+        variant: The variant of the class that was tried. It differs if the pods follow their group.
+        group: The result for the pod's group, if it has one.
+        group_key: The key of that group.
+        is_silent: Whether the pod gets neither a deferral nor a reservation for now.
+        hints: The parts of the state, besides the capacity, on which the refusal depends.
+        is_fragile: Whether any change could alter the result. For example, the heuristic for a
+            mixed gang can succeed after capacity has shrunk.
+        source_signal: The part of the current reasons on which the source's agent acts.
+    """
+
+    proxy: Proxy
+    rank: Rank
+    pods: EquivalenceClass
+    variant: EquivalenceClass
+    group: GangOutcome | None = None
+    group_key: GroupKey | None = None
+    is_silent: bool = False
+    hints: set[Hint] = set()
+    is_fragile: bool = False
+    source_signal: SourceSignal | None = None
+
+    @property
+    def group_reasons(self) -> WaitingReasons | None:
+        """The reason why the whole group waits regardless of capacity, if that is the cause."""
+        return self.group.waiting_for if self.group is not None else None
+
+    @property
+    def is_for_whole_group(self) -> bool:
+        """Whether the pod was not tried alone, because its group as a whole cannot be placed."""
+        return self.group is not None and (self.group_reasons is not None or not self.group.fits)
+
+
+class SourceSignal(NamedTuple):
+    """The part of the reasons that decides whether a pod may wait in its source without a gate.
+
+    Attributes:
+        group: The verdict on the pod's whole group, if any.
+        is_target: Whether the source has a verdict.
+        exclusion: The rule that excludes the source as a whole, if any.
+        is_behind_reservation: Whether a node of the source that suits the pod is reserved.
+    """
+
+    group: GroupVerdict | None
+    is_target: bool
+    exclusion: Excluded | None
+    is_behind_reservation: bool

@@ -1,0 +1,217 @@
+"""Finds the refused classes that could use some changed nodes, with one array entry per class.
+
+The test may select a class that still does not fit, which only costs an evaluation. It must never
+omit a class that fits.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+
+from mcs.decisions.capacity.drained import add_pod_slot
+from mcs.decisions.capacity.kernel import Matrix
+from mcs.decisions.capacity.node_columns import CapacityColumns
+from mcs.decisions.capacity.node_fit import MAX_REPLICAS
+from mcs.decisions.capacity.shapes import EligibleNodes, PassFlags
+from mcs.decisions.evaluation.evaluator import Evaluator
+from mcs.decisions.parking.refusal import Refusal
+from mcs.decisions.policies.candidates import Column
+from mcs.projections.node_usage import Rows
+from mcs.quantities import MAX_AMOUNT, Resources
+
+_MAX_RESOURCES: Final = 64
+"""The most resources that have an array. The test ignores the requests for further resources."""
+
+_MAX_CELLS: Final = 1 << 20
+"""The most pairs of a class and a node that are compared at once, which bounds the memory."""
+
+
+class RoomNeed(NamedTuple):
+    """The room that a refused class needs at least.
+
+    Attributes:
+        requests: The amounts that one pod needs on a node.
+        clusters: The clusters in which room would help.
+        eligible: The nodes that the pods may use, or None if that differs between clusters.
+        priorities: The priorities with which the pods preempt, or () if they do not.
+        together: How many of the pods must fit into one cluster for their group, or else 0.
+    """
+
+    requests: Resources
+    clusters: PassFlags
+    eligible: EligibleNodes | None = None
+    priorities: tuple[int, ...] = ()
+    together: int = 0
+
+
+_Profile = tuple[EligibleNodes | None, tuple[int, ...]]
+
+
+class RoomTable:
+    """The needs of the refused classes. The index of a class in the arrays is called its slot.
+
+    Attributes:
+        is_used: Whether each slot holds a class.
+        phases: The review phase of each slot (see `queue.reviews`).
+        together: The `RoomNeed.together` of each slot.
+        priorities: The number of slots for each distinct `RoomNeed.priorities`.
+    """
+
+    def __init__(self, cluster_count: int) -> None:
+        self.is_used = np.zeros(0, np.bool_)
+        self.phases = np.zeros(0, np.int64)
+        self.together = np.zeros(0, np.int64)
+        self.priorities: Counter[tuple[int, ...]] = Counter()
+        self._requests: dict[str, Column] = {}
+        self._clusters = np.zeros((0, cluster_count), np.bool_)
+        self._free_slots: list[int] = []
+        # Classes with the same eligible nodes and priorities share a profile, and are tested
+        # together.
+        self._profile_numbers = np.zeros(0, np.int64)
+        self._profiles: list[_Profile] = []
+        self._numbers_by_profile: dict[_Profile, int] = {}
+
+    @property
+    def has_many_unused_profiles(self) -> bool:
+        """Whether the table should be rebuilt, because most of its profiles are obsolete."""
+        return len(self._profiles) > 2 * len(self.is_used) + 1000
+
+    def add(self, need: RoomNeed, phase: int) -> int:
+        """Add a class, and return its slot."""
+        if not self._free_slots:
+            self._grow()
+        slot, profile = self._free_slots.pop(), (need.eligible, need.priorities)
+        if profile not in self._numbers_by_profile:
+            self._numbers_by_profile[profile] = len(self._profiles)
+            self._profiles.append(profile)
+        self._profile_numbers[slot] = self._numbers_by_profile[profile]
+        self.is_used[slot], self.phases[slot], self.together[slot] = True, phase, need.together
+        self._clusters[slot] = need.clusters
+        self.priorities[need.priorities] += 1
+        for name in need.requests:
+            if name not in self._requests and len(self._requests) < _MAX_RESOURCES:
+                self._requests[name] = np.zeros_like(self.phases)
+        for name, amounts in self._requests.items():
+            amounts[slot] = need.requests.get(name, 0)
+        return slot
+
+    def remove(self, slot: int) -> None:
+        """Free the slot of a class."""
+        self.is_used[slot] = False
+        self._free_slots.append(slot)
+        _, priorities = self._profiles[self._profile_numbers[slot]]
+        self.priorities[priorities] -= 1
+        if not self.priorities[priorities]:
+            del self.priorities[priorities]
+
+    def select_fitting(self, evaluator: Evaluator, slots: Rows, rows: Rows) -> Rows:
+        """Return the slots of which one pod fits on one of these real nodes."""
+        return slots[self.count_fitting(evaluator, slots, rows, is_exact=False) > 0]
+
+    def select_fitting_new_nodes(self, columns: CapacityColumns, rows: Rows) -> Rows:
+        """Return the slots of which one pod fits on one of these prospective nodes."""
+        slots = np.flatnonzero(self.is_used)
+        return slots[self._count(columns, slots, rows, columns.free[:, rows], is_exact=False) > 0]
+
+    def count_fitting(
+        self, evaluator: Evaluator, slots: Rows, rows: Rows, *, is_exact: bool = True
+    ) -> Column:
+        """Count the pods of each slot that fit on some real nodes, if necessary by preemption.
+
+        Without `is_exact`, each node counts for at most one pod, which is faster.
+        """
+        columns, counts = evaluator.scores.columns, np.zeros(len(slots), np.int64)
+        free, is_unreserved = columns.free[:, rows], evaluator.reserved.is_unreserved[rows]
+        rooms: dict[tuple[int, ...], Matrix] = {(): free}
+        for each in filter(None, self.priorities):
+            rooms[each] = (
+                free + evaluator.running.get_preemptible(each).amounts[:, rows] * is_unreserved
+            )
+        # Most classes exceed even the largest amounts, so their profiles need no further work.
+        largest = np.max([room.max(1, initial=0) for room in rooms.values()], 0)
+        is_possible = np.ones(len(slots), np.bool_)
+        for index, amounts in self._list_requests(columns):
+            is_possible &= amounts[slots] <= largest[index]
+        numbers = np.where(is_possible, self._profile_numbers[slots], -1)
+        clusters = list(set(columns.place[rows].tolist()))
+        for number in set(numbers.tolist()) - {-1}:
+            eligible, priorities = self._profiles[number]
+            usable = np.ones(len(rows), np.bool_)
+            if eligible is not None:
+                eligible.update(clusters)
+                usable = eligible.rows[rows]
+            if usable.any():
+                at, room = numbers == number, rooms[priorities][:, usable]
+                counts[at] = self._count(columns, slots[at], rows[usable], room, is_exact=is_exact)
+        return counts
+
+    def _count(
+        self, columns: CapacityColumns, slots: Rows, rows: Rows, room: Matrix, *, is_exact: bool
+    ) -> Column:
+        room = np.maximum(room, 0)
+        requests = [
+            (index, amounts[slots, None]) for index, amounts in self._list_requests(columns)
+        ]
+        # In a full cluster, few nodes have room for even the smallest requests.
+        has_room = np.ones(len(rows), np.bool_)
+        for index, amounts in requests:
+            has_room &= room[index] >= amounts.min(initial=MAX_AMOUNT)
+        places, room = columns.place[rows[has_room]], room[:, has_room]
+        totals, step = np.zeros(len(slots), np.int64), 1 + _MAX_CELLS // max(1, len(slots))
+        for begin in range(0, len(places), step):
+            part = slice(begin, begin + step)
+            allowed = self._clusters[slots][:, places[part]]
+            counts = allowed * MAX_REPLICAS if is_exact else allowed
+            for index, amounts in requests:
+                if is_exact:
+                    each = room[index, part] // np.maximum(amounts, 1)
+                    np.minimum(counts, each, out=counts, where=amounts > 0)
+                else:
+                    counts &= amounts <= room[index, part]
+            totals += counts.sum(1)
+        return totals
+
+    def _list_requests(self, columns: CapacityColumns) -> Iterator[tuple[int, Column]]:
+        return zip(
+            columns.get_resource_indexes(self._requests), self._requests.values(), strict=True
+        )
+
+    def _grow(self) -> None:
+        count = len(self.is_used)
+        more = max(count, 16)
+
+        def extend(array: npt.NDArray[Any]) -> npt.NDArray[Any]:
+            return np.concatenate((array, np.zeros((more, *array.shape[1:]), array.dtype)))
+
+        self._free_slots += reversed(range(count, count + more))
+        self.is_used, self._clusters = extend(self.is_used), extend(self._clusters)
+        self.phases, self.together = extend(self.phases), extend(self.together)
+        self._profile_numbers = extend(self._profile_numbers)
+        self._requests = {name: extend(amounts) for name, amounts in self._requests.items()}
+
+
+def compute_room_need(evaluator: Evaluator, refusal: Refusal) -> RoomNeed:
+    """Return the room without which a refused class certainly stays refused."""
+    pods, group = refusal.variant, refusal.group
+    together = group.unplaced.count(refusal.pods) if group is not None else 0
+    if refusal.is_silent or (refusal.is_for_whole_group and not together):
+        return RoomNeed({}, np.zeros(len(evaluator.clusters), np.bool_))
+    if together and evaluator.state.backlog.queue.groups[refusal.proxy.group_key].may_span_clusters:
+        together = 0
+    first, *others = (variant for variant, _ in evaluator.list_variants(pods))
+    requests = add_pod_slot(first.requests)
+    for other in others:
+        required = add_pod_slot(other.requests)
+        requests = {name: min(amount, required.get(name, 0)) for name, amount in requests.items()}
+    return RoomNeed(
+        requests,
+        evaluator.filter_clusters(pods).flags,
+        None if others else evaluator.get_shape(first).eligible,
+        evaluator.running.list_preempting_priorities(pods.key),
+        together,
+    )

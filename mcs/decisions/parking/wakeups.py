@@ -1,0 +1,189 @@
+"""Gives a turn to the classes that could fit, and to no others.
+
+A refused class that fits on a changed node is a *candidate*. Hundreds of classes can be candidates
+for the room of one pod. They enter the queue one at a time, and once the room is gone, a single
+array operation dismisses the rest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from operator import attrgetter
+from typing import Final
+
+import numpy as np
+
+from mcs.decisions.constraints.constraint import Hint
+from mcs.decisions.evaluation.evaluator import Evaluator
+from mcs.decisions.groups.gang_scheduling import GangOutcome
+from mcs.decisions.parking.changes import ChangeTracker
+from mcs.decisions.parking.refusal import Refusal
+from mcs.decisions.queue.active_queue import ActiveQueue
+from mcs.decisions.queue.order import Rank
+from mcs.projections.equivalence import EquivalenceClass
+from mcs.projections.groups import GroupKey
+from mcs.projections.node_usage import Rows
+from mcs.projections.proxy import Proxy
+
+_CELLS_PER_EVALUATION: Final = 20_000
+"""The number of comparisons of a class with a node that take as long as one evaluation."""
+
+
+class Wakeups:
+    """The connection between the parking lot and the active queue during one cycle."""
+
+    def __init__(self, evaluator: Evaluator, queue: ActiveQueue) -> None:
+        self._evaluator = evaluator
+        self._queue = queue
+        self._tracker = evaluator.scores.get_cache(ChangeTracker)
+        self._tracker.catch_up(evaluator)
+        self.lot = self._tracker.lot
+        # The candidates, with the head of the queue at the end.
+        self._candidates: list[Refusal] = []
+        self._wasted_evaluations = 0
+        self._released_rows: set[int] = set()
+        hints, rows = self._tracker.compare_reservations(evaluator)
+        self._tracker.rows |= rows
+        self.signal(hints)
+
+    def is_quiet(self, version: object) -> bool:
+        """Return whether nothing has changed since a cycle with this version decided nothing."""
+        has_work = self.lot.awake or self._tracker.rows or self.lot.unexplained
+        return not has_work and self._tracker.quiet_version == version
+
+    def mark_quiet(self, version: object) -> None:
+        """Record that this cycle has decided nothing."""
+        self._tracker.quiet_version = version
+
+    def begin(self) -> None:
+        """Add the classes that are awake to the queue, and find the candidates."""
+        self._tracker.quiet_version = None
+        self._tracker.wake(self.lot.fragile)
+        for pods in self.lot.awake:
+            self._queue.add(pods)
+        self._find_candidates()
+
+    def finish(self) -> None:
+        """Record that every class has had the chance to use the changed nodes."""
+        self._tracker.rows = self._released_rows
+
+    def signal(self, hints: Iterable[Hint]) -> None:
+        """Wake the refusals that depend on some hints, because this cycle has changed something."""
+        for hint in hints:
+            for pods in self._tracker.wake(self.lot.by_hint.get(hint, ())):
+                self._queue.add(pods)
+
+    def note_placed(self, proxy: Proxy) -> None:
+        """Record a placement, and wake the refusals that a constraint may now admit."""
+        self._tracker.placed[proxy.uid] = proxy.attempts
+        queue = self._evaluator.state.backlog.queue
+        if self.lot.refusals and (pods := queue.get_equivalence_class(proxy.uid)):
+            self.signal(self._evaluator.list_booking_hints(pods))
+
+    def follow_reservations(self) -> None:
+        """React to the reservations that this cycle has just made, moved or ended."""
+        hints, rows = self._tracker.compare_reservations(self._evaluator)
+        self.signal(hints)
+        if rows:
+            self._released_rows |= rows
+            self._tracker.rows |= rows
+            self._evaluator.reserved.honor_reservations_ahead_of(None)
+            self._find_candidates()
+
+    def enqueue_next_candidate(self) -> None:
+        """Add the first candidate whose turn is still to come to the queue."""
+        candidates = self._candidates
+        while candidates and self._queue.has_passed(candidates[-1].rank):
+            candidates.pop()
+        if candidates:
+            self._queue.add(candidates[-1].pods)
+
+    def find_valid_refusal(self, pods: EquivalenceClass) -> Refusal | None:
+        """Return the refusal of a class whose turn begins, unless the class must be evaluated."""
+        refusal = self.lot.refusals.get(pods)
+        if refusal is None or pods in self.lot.awake:
+            return None
+        if not self._candidates or self._candidates[-1] is not refusal:
+            return refusal
+        for each in self._tracker.wake((refusal,)):
+            self._queue.add(each)
+        return None
+
+    def find_passed_outcome(self, group: GroupKey, rank: Rank) -> GangOutcome | None:
+        """Return the parked result of a group whose first turn has passed without an evaluation."""
+        siblings = self.lot.by_group.get(group, ())
+        return next((each.group for each in siblings if each.rank < rank), None)
+
+    def unpark(self, pods: EquivalenceClass) -> None:
+        """Forget the refusal of a class that is about to be evaluated, if it has one."""
+        if (refusal := self.lot.refusals.get(pods)) is not None:
+            self.lot.remove(refusal)
+
+    def park(self, refusal: Refusal) -> None:
+        """Park a class that was just refused, and dismiss the candidates whose room is gone."""
+        # The group may have been evaluated before this cycle released some nodes.
+        refusal.is_fragile |= refusal.group is not None and bool(self._released_rows)
+        self._tracker.park(self._evaluator, refusal)
+        candidates = self._candidates
+        if candidates and candidates[-1].pods is refusal.pods and not refusal.is_silent:
+            candidates.pop()
+            self._wasted_evaluations += 1
+            cells = len(candidates) * len(self._tracker.rows)
+            if 0 < cells <= self._wasted_evaluations * _CELLS_PER_EVALUATION:
+                self._dismiss_candidates()
+
+    def _find_candidates(self) -> None:
+        self._candidates = []
+        if self._tracker.rows and self.lot.refusals:
+            self._set_candidates(self._select(np.flatnonzero(self.lot.table.is_used)))
+
+    def _dismiss_candidates(self) -> None:
+        """Test the candidates again, with the bookings and reservations up to the current turn."""
+        self._wasted_evaluations = 0
+        held, lot = self._evaluator.reserved.held.values(), self.lot
+        slots = np.fromiter(map(lot.slots.__getitem__, self._candidates), np.intp)
+        kept = self._select(slots)
+        # A pod with a deadline may use nodes that are reserved until a known time. A group member
+        # may use the nodes that are reserved for its group, or for pods behind its first member.
+        if any(each.event.start_by_s for each in held):
+            kept.update(each for each in self._candidates if each.pods.key.deadline_s)
+        if self._released_rows:
+            kept.update(
+                each
+                for each in self._candidates
+                if each.group_key
+                and any(self._queue.has_passed(other.rank) for other in lot.list_siblings(each))
+            )
+        self._set_candidates(kept)
+
+    def _set_candidates(self, refusals: set[Refusal]) -> None:
+        self._candidates = sorted(refusals, key=attrgetter("rank"), reverse=True)
+
+    def _select(self, slots: Rows) -> set[Refusal]:
+        """Return the refusals that could use the changed nodes, and the rest of their groups."""
+        lot, rows = self.lot, np.fromiter(self._tracker.rows, np.intp)
+        slots = lot.table.select_fitting(self._evaluator, slots, rows)
+        is_gang = lot.table.together[slots] > 0
+        selected = set(lot.list_in_slots(slots[~is_gang]))
+        groups = {each.group_key for each in selected}
+        groups |= self._select_gangs(
+            {each.group_key for each in lot.list_in_slots(slots[is_gang])}, rows
+        )
+        return selected.union(*(lot.by_group[key] for key in groups if key is not None))
+
+    def _select_gangs(self, keys: set[GroupKey | None], rows: Rows) -> set[GroupKey | None]:
+        """Return the gangs of which every class could fit into the cluster of a changed node."""
+        lot, columns = self.lot, self._evaluator.scores.columns
+        clusters = set(columns.place[rows].tolist())
+        growing = self._evaluator.state.inventory.prospects.nodes
+        # Testing a cluster takes about as long as evaluating a gang.
+        if len(keys) <= len(clusters) or any(growing.get(columns.clusters[n]) for n in clusters):
+            return keys
+        slots = np.array([lot.slots[each] for key in keys if key for each in lot.by_group[key]])
+        possible: set[GroupKey | None] = set()
+        for number in clusters:
+            nodes = np.arange(columns.rows[number].start, columns.rows[number].stop)
+            counts = lot.table.count_fitting(self._evaluator, slots, nodes)
+            too_large = lot.list_in_slots(slots[counts < lot.table.together[slots]])
+            possible |= keys - {each.group_key for each in too_large}
+        return possible

@@ -1,0 +1,183 @@
+"""Tries to place the pod whose turn it is, alone or together with its group.
+
+A pod goes to the cluster with the highest score, and books capacity on a node there. If the pod
+fits nowhere, it goes to a cluster where it can preempt lower-priority pods, or else to a cluster
+that can scale up.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import chain
+from typing import NamedTuple
+
+from mcs.decisions.capacity.node_chooser import NodeChoice
+from mcs.decisions.capacity.scale_up import may_scale_up
+from mcs.decisions.constraints.backoff import list_search_stages
+from mcs.decisions.cycle_budget import CycleBudget
+from mcs.decisions.evaluation.evaluator import Evaluator
+from mcs.decisions.evaluation.preemption import PreemptionPlanner
+from mcs.decisions.groups.gang_scheduling import (
+    GangOutcome,
+    choose_source_without_node,
+    mark_gang_start,
+    place_group,
+)
+from mcs.decisions.groups.inferred_placement import pin_follower, place_inferred_group
+from mcs.decisions.parking.refusal import Refusal
+from mcs.decisions.placement.placement_builder import PlacementBuilder
+from mcs.decisions.placement.shares import NamespaceShares
+from mcs.decisions.queue.active_queue import ActiveQueue, Turn
+from mcs.events.decisions import GroupExceedsCycleBudget
+from mcs.projections.equivalence import EquivalenceClass, WaitingReasons
+from mcs.projections.groups import GroupKey
+from mcs.projections.proxy import Proxy
+
+
+class Attempt(NamedTuple):
+    """The result of one turn. If all fields are empty, the pod's group was already placed.
+
+    Attributes:
+        places: The node of each pod that was placed, by UID.
+        refusal: The record of the pod, if it must wait.
+        must_yield: Whether the pod fits, but could take the room of a postponed pod (see `shares`).
+    """
+
+    places: dict[str, NodeChoice]
+    refusal: Refusal | None = None
+    must_yield: bool = False
+
+
+class Placer:
+    """The attempts of one cycle to place pods.
+
+    Attributes:
+        groups: The result for each group that has had its turn.
+    """
+
+    def __init__(
+        self,
+        evaluator: Evaluator,
+        preemption: PreemptionPlanner,
+        queue: ActiveQueue,
+        shares: NamespaceShares,
+        budget: CycleBudget,
+    ) -> None:
+        self.preemption = preemption
+        self._queue = queue
+        self._shares = shares
+        self.groups: dict[GroupKey, GangOutcome] = {}
+        self._state = evaluator.state
+        self._evaluator = evaluator
+        self._budget = budget
+        self._builder = PlacementBuilder(evaluator, self.preemption)
+
+    def try_pod(self, turn: Turn) -> Attempt | None:
+        """Place a pod or its group, or refuse the pod. Return None if the cycle is full."""
+        pods, proxy = turn.pods, self._state.backlog.proxies[turn.uid]
+        self._evaluator.reserved.honor_reservations_ahead_of(proxy)
+        if pods.key.group and not pods.key.problem:
+            return self._try_member(turn, proxy)
+        if (choice := self.choose(pods, proxy)) is None:
+            return Attempt({}, Refusal(proxy=proxy, rank=turn.rank, pods=pods, variant=pods))
+        return self._place(turn, proxy, choice)
+
+    def choose(self, pods: EquivalenceClass, proxy: Proxy) -> NodeChoice | None:
+        """Choose a node by free capacity, preemption or scale-up, in the first stage that fits."""
+        evaluator = self._evaluator
+        for stage in self.list_stages(pods):
+            choice = evaluator.choose(stage) or self.preemption.choose(stage)
+            # If the source's autoscaler is already adding a node, no other cluster may add one.
+            may_grow = choice is None and not proxy.awaits_node and evaluator.prospective
+            if may_grow and may_scale_up(self._state, proxy):
+                choice = evaluator.choose(stage, grows=True)
+            if choice is None and proxy.group is not None:
+                choice = choose_source_without_node(self._state, evaluator, stage, proxy)
+            if choice is not None:
+                return choice
+        return None
+
+    def list_stages(self, pods: EquivalenceClass) -> Iterable[EquivalenceClass]:
+        """Return the variants of a class in the order of their attempts, untried clusters first."""
+        if not pods.key.tried:
+            return self._evaluator.list_stages(pods)
+        return chain.from_iterable(map(self._evaluator.list_stages, list_search_stages(pods)))
+
+    def _place(self, turn: Turn, proxy: Proxy, choice: NodeChoice) -> Attempt | None:
+        if self._shares.postponed and not self._shares.try_overtake([turn.pods]):
+            self.preemption.pop_victims(choice)
+            return Attempt({}, must_yield=True)
+        if not self._budget.try_add_decision(self._builder.build(proxy, turn.pods, choice)):
+            return None
+        self._evaluator.book(turn.pods, choice)
+        self._queue.enqueue_next_pod(turn)
+        return Attempt({proxy.uid: choice})
+
+    def _try_member(self, turn: Turn, proxy: Proxy) -> Attempt | None:
+        key, bookings = proxy.group_key, self._evaluator.booking_count
+        is_first = key not in self.groups
+        outcome = self._place_group(key) if is_first else self.groups[key]
+        if not isinstance(outcome, GangOutcome):
+            return outcome
+        self.groups[key] = outcome
+        if outcome.places:
+            # Members beyond the size of the group are placed in the next cycle.
+            return Attempt(outcome.places if is_first else {})
+        pods, cluster = turn.pods, outcome.group_cluster
+        variant = pin_follower(self._evaluator, pods, proxy, cluster)
+        has_tried_nodes = self._evaluator.booking_count > bookings
+        refusal = Refusal(
+            proxy=proxy,
+            rank=turn.rank,
+            pods=pods,
+            variant=variant,
+            group=outcome,
+            group_key=key,
+            is_silent=outcome.is_gathering,
+            is_fragile=has_tried_nodes
+            or outcome.is_provisional
+            or bool(cluster and not variant.key.pin),
+        )
+        is_alone = not (refusal.is_silent or refusal.is_for_whole_group)
+        if not is_alone or (choice := self.choose(variant, proxy)) is None:
+            return Attempt({}, refusal)
+        attempt = self._place(turn, proxy, choice)
+        may_span = self._state.backlog.queue.groups[key].may_span_clusters
+        if attempt and attempt.places and not (cluster or may_span):
+            self.groups[key] = GangOutcome(group_cluster=choice.target)
+        return attempt
+
+    def _place_group(self, key: GroupKey) -> GangOutcome | Attempt | None:
+        """Evaluate a group, and place it if it fits.
+
+        If the group fits but cannot be placed in this turn, return the result for `try_pod`.
+        """
+        state, evaluator, budget = self._state, self._evaluator, self._budget
+        members = state.backlog.queue.groups[key]
+        if members.is_inferred:
+            outcome = place_inferred_group(state, evaluator, self.preemption, members)
+        else:
+            outcome = place_group(state, evaluator, self.preemption, key)
+        booked = [
+            (state.backlog.proxies[uid], pods, choice)
+            for uid, choice in outcome.places.items()
+            if (pods := state.backlog.queue.get_equivalence_class(uid))
+        ]
+        if booked and not self._shares.try_overtake([pods for _, pods, _ in booked]):
+            self._cancel(booked)
+            return Attempt({}, must_yield=True)
+        events = mark_gang_start(state, outcome, [self._builder.build(*each) for each in booked])
+        events = self._builder.shrink_to_fit_cycle(events, budget)
+        if not events or budget.try_add_all_decisions(events):
+            return outcome
+        self._cancel(booked)
+        if budget.fits_empty_cycle(events):
+            return None
+        if members.is_inferred:
+            return GangOutcome(group_cluster=events[0].target)
+        return GangOutcome(waiting_for=WaitingReasons({}, GroupExceedsCycleBudget()))
+
+    def _cancel(self, booked: list[tuple[Proxy, EquivalenceClass, NodeChoice]]) -> None:
+        for _, pods, choice in booked:
+            self.preemption.pop_victims(choice)
+            self._evaluator.unbook(pods, choice, is_joint=True)

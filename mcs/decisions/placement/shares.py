@@ -1,0 +1,91 @@
+"""Shares the size of a cycle between namespaces, without changing who gets the capacity.
+
+A burst of a hundred thousand pods takes many cycles to place. Once its namespace has used an equal
+share of a cycle, the pods of other namespaces may overtake the burst. They may do so only while the
+postponed pods are certain to fit afterwards. Otherwise, the cycle keeps to the queue order.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from typing import Final
+
+from mcs.decisions.capacity.drained import add_pod_slot
+from mcs.decisions.capacity.placed_pods import add_pod_requests
+from mcs.decisions.evaluation.evaluator import Evaluator
+from mcs.decisions.queue.active_queue import ActiveQueue, Turn
+from mcs.projections.equivalence import EquivalenceClass
+from mcs.quantities import MAX_AMOUNT
+
+PLACING_BYTES: Final = 256 * 1024
+"""The bytes of single-pod placements per cycle, which bounds the duration of a cycle.
+
+A pod group may use the whole budget instead. Each pair of source and target needs its own frame in
+a cycle, so with many pairs, halving this value would raise the cost per pod by a quarter.
+"""
+
+_MAX_POSTPONED_CLASSES: Final = 512
+
+
+class NamespaceShares:
+    """The bytes that each namespace has used in a cycle, and the pods that were postponed.
+
+    Attributes:
+        total: The bytes of all namespaces after which the cycle ends.
+        is_active: Whether shares still apply in this cycle.
+        postponed: The turns of the classes whose namespace has used its share.
+    """
+
+    def __init__(self, evaluator: Evaluator, namespace_count: int) -> None:
+        self.total = PLACING_BYTES
+        self.is_active = True
+        self.postponed: list[Turn] = []
+        self._evaluator = evaluator
+        cycle_bytes = min(PLACING_BYTES, evaluator.state.policy.cycle_bytes)
+        self._share = cycle_bytes // max(1, namespace_count)
+        self._spent: Counter[tuple[str, str]] = Counter()
+        # The requests of the postponed pods, and of the pods that have overtaken them.
+        self._demand: Counter[str] = Counter()
+        # For each resource, the least amount that any postponed class could use.
+        self._room: dict[str, int] = {}
+
+    def charge(self, pods: EquivalenceClass, size: int) -> None:
+        """Count the bytes of a placement against the share of its namespace."""
+        self._spent[pods.key.source, pods.key.namespace] += size
+
+    def is_over_share(self, pods: EquivalenceClass) -> bool:
+        """Return whether the namespace of some pods has used its share."""
+        return self.is_active and self._spent[pods.key.source, pods.key.namespace] > self._share
+
+    def try_postpone(self, turn: Turn) -> bool:
+        """Postpone the rest of a class if its pods fit without preemption and need no others."""
+        pods, evaluator = turn.pods, self._evaluator
+        if pods.key.group or len(self.postponed) >= _MAX_POSTPONED_CLASSES:
+            return False
+        evaluator.reserved.honor_reservations_ahead_of(evaluator.state.backlog.proxies[turn.uid])
+        replicas = int(evaluator.count_placeable(evaluator.get_widest_stage(pods)).sum())
+        if not replicas:
+            return False
+        self.postponed.append(turn)
+        add_pod_requests(self._demand, pods.requests, len(pods.orders))
+        for name, amount in add_pod_slot(pods.requests).items():
+            self._room[name] = min(replicas * amount, self._room.get(name, MAX_AMOUNT))
+        return True
+
+    def try_overtake(self, classes: Iterable[EquivalenceClass]) -> bool:
+        """Count one pod of each class, and return whether all postponed pods still fit."""
+        if not self.postponed:
+            return True
+        for pods in classes:
+            add_pod_requests(self._demand, pods.requests)
+        # On one node, other pods displace at most as many pods of a class as their requests are
+        # worth in all resources together, plus one. The resource `pods` accounts for that one.
+        percentages = (-(-100 * self._demand[name] // room) for name, room in self._room.items())
+        return sum(percentages) <= 100
+
+    def end(self, queue: ActiveQueue) -> None:
+        """Return the postponed pods to the queue, and postpone no further pods."""
+        for turn in self.postponed:
+            queue.requeue(turn)
+        self.is_active, self.postponed = False, []

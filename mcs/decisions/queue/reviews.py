@@ -1,0 +1,76 @@
+"""Spreads the periodic reviews of waiting pods evenly over time.
+
+Almost any change of a node can change why a pod waits, or which nodes it should reserve. Neither
+result is urgent, so each refused class is reviewed once in a period, at a moment that its first
+pod's UID determines. The period grows with the queue, which keeps the work per second constant.
+A short queue is reviewed in every cycle.
+
+The moments depend only on the state, so a replay reviews the same pods in the same cycles.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+from zlib import crc32
+
+import numpy as np
+
+from mcs.decisions.capacity.shapes import PassFlags
+from mcs.decisions.policies.candidates import Column
+from mcs.projections.state import State
+
+VERDICTS_PER_S: Final = 64
+"""The rate at which reviews evaluate pairs of a class and a cluster, within a factor of two."""
+
+_NODES_PER_VERDICT: Final = 2000
+_SHORTEST_PERIOD_MS: Final = 1024
+
+
+class ReviewWindow(NamedTuple):
+    """The log time since the last cycle, and the period of the reviews, or 0 for every cycle."""
+
+    after_ms: int
+    until_ms: int
+    period_ms: int
+
+    def includes(self, uid: str) -> bool:
+        """Return whether the review of a pod is due."""
+        if not self.period_ms:
+            return True
+        return (
+            self.until_ms - get_review_phase(uid)
+        ) % self.period_ms < self.until_ms - self.after_ms
+
+    def select(self, phases: Column) -> PassFlags:
+        """Return the result of `includes` for each of several results of `get_review_phase`."""
+        if not self.period_ms:
+            return np.ones(len(phases), np.bool_)
+        return (self.until_ms - phases) % self.period_ms < self.until_ms - self.after_ms
+
+    def limit_period(self, longest_s: int) -> ReviewWindow:
+        """Return the same window with a period of at most about `longest_s`."""
+        return self._replace(period_ms=min(self.period_ms, _round_period(longest_s)))
+
+
+def get_review_phase(uid: str) -> int:
+    """Return a pod's offset within any period, in milliseconds."""
+    return crc32(uid.encode())
+
+
+def estimate_review_cost(state: State) -> int:
+    """Return the cost of reviewing one class, in verdicts of a cluster of ordinary size."""
+    nodes = sum(map(len, state.inventory.nodes.values()))
+    return max(1, len(state.membership.members) + nodes // _NODES_PER_VERDICT)
+
+
+def get_review_window(state: State) -> ReviewWindow:
+    """Return the reviews that the next cycle has to do."""
+    period_s = len(state.backlog.queue.classes) * estimate_review_cost(state) // VERDICTS_PER_S
+    period_ms = _round_period(period_s) if period_s and state.features.whole_queue else 0
+    return ReviewWindow(state.last_cycle_ms, state.elapsed_ms, period_ms)
+
+
+def _round_period(seconds: int) -> int:
+    # Each period is a multiple of all shorter ones. A pod therefore still gets its review if the
+    # length of the queue keeps changing the period.
+    return _SHORTEST_PERIOD_MS << (seconds - 1).bit_length()
