@@ -60,10 +60,10 @@ class SchemaFeatures(NamedTuple):
     elect_labels: Annotated[bool, 9]
     stable_pauses: Annotated[bool, 11]
     size_limits: Annotated[bool, 12]
-    whole_queue: Annotated[bool, 13]
+    whole_queue: Annotated[bool, 12]
     shared_constraints: Annotated[bool, 12]
-    shared_reasons: Annotated[bool, 13]
-    topology_everywhere: Annotated[bool, 13]
+    shared_reasons: Annotated[bool, 12]
+    topology_everywhere: Annotated[bool, 12]
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [
