@@ -20,7 +20,7 @@ OF_RESERVATIONS = (
     ),
     build_defect(
         "a placement does not list the reserved nodes to avoid",
-        Edit(PlacementCycle._list_avoided, "if not (reserved.nodes or", "if True or ("),
+        Edit(PlacementCycle._list_avoided, "if not (reserved.honored or", "if True or ("),
     ),
     build_defect(
         "a delegate gets no node affinity against reserved nodes",

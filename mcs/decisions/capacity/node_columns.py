@@ -88,6 +88,7 @@ class CapacityColumns:
         self.end = 0
         self.reported: ChangeLog[int] = ChangeLog()
         self._inventory = inventory
+        self._aside: tuple[Rows, Matrix] = np.zeros(0, np.intp), self.free
         self._schedulable = NodeFilter(_TOLERATES_ALL, self.kinds)
         # The inventory keeps a list of node changes for each cluster. `_seen` records how much of
         # each list has already been applied to the arrays of this object.
@@ -106,6 +107,7 @@ class CapacityColumns:
 
         A booking whose decision was folded is in the inventory, and so stays in effect.
         """
+        self.clear_set_aside()
         changed: list[tuple[int, NodeUsageTable]] = []
         rows = len(self.nodes)
         for number, name in enumerate(self.clusters):
@@ -150,6 +152,30 @@ class CapacityColumns:
                 self._free[cell] = wrap_int64(self._free[cell] - sign * amount)
         self._free[0, row] -= sign
         self.position[number] += 1
+
+    def set_aside(self, rows: Rows, amounts: Matrix) -> None:
+        """Subtract amounts from the free capacity of some rows, until the next call or `refresh`.
+
+        `amounts` has one column for each entry of `rows`. A row may be listed several times.
+        """
+        (old_rows, old_amounts), self._aside = self._aside, (rows, amounts)
+        if len(old_rows):
+            rows = np.concatenate((rows, old_rows))
+            amounts = np.concatenate((amounts, -old_amounts), 1)
+        if not len(rows):
+            return
+        rows, indexes = np.unique(rows, return_inverse=True)
+        difference = np.zeros((len(self.free), len(rows)), np.int64)
+        np.add.at(difference, (slice(None), indexes), amounts)
+        differs = difference.any(0)
+        rows = rows[differs]
+        self._record_changes(rows)
+        self.free[:, rows] -= difference[:, differs]
+        self.position[self.place[rows]] += 1
+
+    def clear_set_aside(self) -> None:
+        """Return the amounts of the last `set_aside` to the free capacity."""
+        self.set_aside(self._aside[0][:0], self._aside[1][:, :0])
 
     def find_row(self, cluster: str, node: str) -> int | None:
         """Return the row of a node, or None if the arrays do not contain the node."""

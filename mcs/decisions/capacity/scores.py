@@ -328,7 +328,7 @@ class ClusterScores:
             return []
         rows = self._inventory.usage[cluster].rows
         flags = shape.compute_suitable_flags(number, [rows[name] for name in existing])
-        return list(compress(existing, flags.tolist()))
+        return list(compress(existing, flags))
 
     def list_nodes_with_room(
         self, requests: Resources, constraints: Constraints, cluster: str

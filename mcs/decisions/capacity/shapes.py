@@ -52,7 +52,8 @@ class EligibleNodes:
         columns = self._columns
         if len(self.rows) != len(columns.nodes):
             self.rows, self._layout[:] = np.zeros(len(columns.nodes), np.bool_), -1
-        for rows in _merge_ranges(columns, _take_stale(self._layout, columns.layout, clusters)):
+        stale = _take_stale(self._layout, columns.layout, clusters)
+        for rows in _merge_ranges(columns, stale) if stale else ():
             self.rows[rows] = self.node_filter.compute_pass_flags(columns.nodes, columns.kind, rows)
 
 
@@ -86,8 +87,8 @@ class PodShapeCapacity:
         self._uniform_sizes: dict[int, tuple[int, str]] = {}
         # For each cluster, the version of its nodes and the result of `get_empty_fit`.
         self._empty_fits: dict[int, tuple[int, EmptyFit]] = {}
-        # For each cluster, the version of its capacity and the result of `get_verdict`.
-        self._verdicts: dict[int, tuple[object, Verdict]] = {}
+        # The last result of `list_verdicts`, with the version of the capacity.
+        self._verdicts: tuple[object, list[Verdict | None]] = None, []
         self._changes: Column | None = None
         self._end = 0
         self._debts: object = None
@@ -200,14 +201,38 @@ class PodShapeCapacity:
         nodes = self._columns.nodes
         return [node.name for row in best_first if (node := nodes[rows.start + row]) is not None]
 
-    def get_verdict(self, cluster: int) -> Verdict:
-        """Return the verdict on whether one more pod fits in a cluster."""
-        version = self._columns.position.item(cluster), self._columns.names_unmet_requests
-        cached = self._verdicts.get(cluster)
-        if cached is None or cached[0] != version:
-            self.update((cluster,))
-            cached = self._verdicts[cluster] = version, self._compute_verdict(cluster)
-        return cached[1]
+    def list_verdicts(self, allowed: PassFlags) -> list[Verdict | None]:
+        """Return the result of `get_verdict` for each allowed cluster, and None for the others."""
+        columns, numbers = self._columns, np.flatnonzero(allowed).tolist()
+        version = columns.position.tobytes(), allowed.tobytes(), columns.names_unmet_requests
+        if self._verdicts[0] != version:
+            self.update(numbers)
+            is_batched = columns.names_unmet_requests and len(numbers) > 1
+            shortages = self._list_shortages() if is_batched else {}
+            verdicts: list[Verdict | None] = [None] * len(allowed)
+            for number in numbers:
+                verdicts[number] = shortages.get(number) or self.get_verdict(number)
+            self._verdicts = version, verdicts
+        return self._verdicts[1]
+
+    def _list_shortages(self) -> dict[int, Insufficient]:
+        """Return the verdict of each cluster that has suitable nodes but no room, in one pass."""
+        columns, names = self._columns, [name for name, _ in self._requested]
+        keys = self._counter.compute_node_sort_keys(slice(0, len(columns.nodes)))
+        is_lacking = keys < 0
+        for index, (_, amount) in zip(
+            columns.get_resource_indexes(names), self._requested, strict=True
+        ):
+            is_lacking &= columns.offered[index] >= amount
+        cells = (columns.place * len(names) - 1 - keys)[is_lacking]
+        counts = np.bincount(cells, minlength=len(self.rooms) * len(names)).reshape(-1, len(names))
+        # Ties go to the first name.
+        order = sorted(range(len(names)), key=names.__getitem__)
+        verdicts = [Insufficient(resource=names[index]) for index in order]
+        most_common = counts[:, order].argmax(1).tolist()
+        full = np.flatnonzero(counts.any(1) & (self.replicas <= 0)).tolist()
+        # Kubernetes rejects a request named `pods`, but the log can contain one.
+        return {} if PODS in self.requests else {each: verdicts[most_common[each]] for each in full}
 
     def is_lacking_on_most_nodes(self, cluster: int, resource: str) -> bool:
         """Return whether at least half of a cluster's suitable nodes lack a requested resource."""
@@ -217,7 +242,8 @@ class PodShapeCapacity:
         lacking = np.count_nonzero(suitable & (free < dict(self._requested).get(resource, 0)))
         return bool(lacking and 2 * lacking >= np.count_nonzero(suitable))
 
-    def _compute_verdict(self, cluster: int) -> Verdict:
+    def get_verdict(self, cluster: int) -> Verdict:
+        """Return the verdict on whether one more pod fits in a cluster. Call `update` first."""
         if self.replicas[cluster] > 0:
             return Fits()
         is_suitable: PassFlags | bool = True
@@ -302,10 +328,20 @@ class PodShapeCapacity:
             cached = self._empty_fits[cluster] = version, fit
         return cached[1]
 
-    def compute_suitable_flags(self, cluster: int, rows: list[int]) -> PassFlags:
+    def compute_suitable_flags(self, cluster: int, rows: list[int]) -> list[bool]:
         """Return whether such a pod would fit on each of some rows of a cluster if it was empty."""
-        is_large_enough = self._count_on_empty_nodes(cluster, rows).min(0) > 0
-        return np.asarray(is_large_enough & self.get_eligible_flags(cluster)[rows])
+        columns, is_eligible = self._columns, self.get_eligible_flags(cluster)
+        # There are usually only a few rows, for which plain Python is faster than numpy.
+        offered, begin = columns.offered.item, columns.rows[cluster].start
+        indexes = columns.get_resource_indexes(name for name, _ in self._requested)
+        needs = [
+            (index, amount) for index, (_, amount) in zip(indexes, self._requested, strict=True)
+        ]
+        return [
+            is_eligible.item(row)
+            and all(offered(index, begin + row) >= amount for index, amount in needs)
+            for row in rows
+        ]
 
     def _find_large_enough_nodes(self, cluster: int) -> tuple[PassFlags | bool, str]:
         """Find the eligible nodes of a cluster on which the pod would fit if they were empty.
@@ -329,13 +365,13 @@ class PodShapeCapacity:
         self._uniform_sizes[cluster] = version, unmet
         return not unmet, unmet
 
-    def _count_on_empty_nodes(self, cluster: int, rows: list[int] | None = None) -> Matrix:
+    def _count_on_empty_nodes(self, cluster: int) -> Matrix:
         """Return how many pods each resource of an empty node allows, by resource and row."""
         columns = self._columns
         resources = columns.get_resource_indexes(name for name, _ in self._requested)
         amounts = np.array([min(amount, MAX_AMOUNT) for _, amount in self._requested], np.int64)
         offered = columns.offered[resources, columns.rows[cluster]]
-        return (offered if rows is None else offered[:, rows]) // amounts[:, None]
+        return offered // amounts[:, None]
 
     def _find_unmet_request(self, counts: Matrix) -> str:
         """Return the resource for which the most nodes are too small, preferring an accelerator."""

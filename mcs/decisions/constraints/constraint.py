@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, Protocol
 from mcs.decisions.capacity.node_chooser import NodeChoice, NodeChooser
 from mcs.decisions.capacity.preemptible import RunningPods
 from mcs.decisions.capacity.scores import ClusterScores
+from mcs.decisions.capacity.shapes import PassFlags
 from mcs.decisions.policies.candidates import Column
 from mcs.events.constraints import Requirement
 from mcs.events.decisions import Excluded
@@ -45,6 +46,9 @@ class FleetView(Protocol):
 
     def list_allowed_clusters(self, pods: EquivalenceClass) -> tuple[str, ...]:
         """Return the clusters that no constraint excludes for these pods."""
+
+    def get_open_flags(self, pods: EquivalenceClass) -> PassFlags:
+        """Return for each cluster whether the constraints allow one more of these pods there."""
 
     def adapt(self, pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
         """Return the pods with the requests and node constraints that they have in a cluster."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable
-from functools import partial
+from functools import cached_property, partial
 
 import numpy as np
 
@@ -38,6 +38,7 @@ class SourceLimits(Constraint):
         self._limits = fleet.scores.get_cache(_LimitCache, version)
         # The use by each source in each target, if this cycle has changed that use.
         self._used: dict[tuple[str, str], Counter[str]] = {}
+        self._reserved: dict[str, list[dict[str, Counter[str]]]] = {}
         # The unused part of the limits in each cluster, by source and resource. The value -1
         # stands for no limit.
         self._headroom: dict[str, dict[str, Column]] = {}
@@ -75,7 +76,30 @@ class SourceLimits(Constraint):
 
     def get_used(self, source: str, target: str) -> Counter[str]:
         """Return the resources that a source uses in a target, including the number of pods."""
-        return self._used.get((source, target)) or self.fleet.running.placed.used[source, target]
+        used = self._used.get((source, target)) or self._placed[source, target]
+        for totals in self._reserved.get(source, ()):
+            if target in totals:
+                used = used + totals[target]
+        return used
+
+    def set_reserved(self, reservations: Iterable[tuple[str, dict[str, Counter[str]]]]) -> None:
+        """Count exactly these reservations as used. Each has a source, and its totals by target."""
+        before, self._reserved = self._reserved, {}
+        for source, totals in reservations:
+            self._reserved.setdefault(source, []).append(totals)
+        for source in self._headroom:
+            old, new, limits = (
+                before.get(source, []),
+                self._reserved.get(source, []),
+                self._limits[source],
+            )
+            if old != new:
+                targets = limits.keys() & set().union(*old, *new)
+                self._update_headroom(source, {target: limits[target] for target in targets})
+
+    @cached_property
+    def _placed(self) -> dict[tuple[str, str], Counter[str]]:
+        return self.fleet.running.placed.used
 
     def count_replicas(self, source: str, target: str, requests: Resources) -> tuple[int, str]:
         """Return how many more such pods the limits allow, and the resource that limits them."""
@@ -111,7 +135,7 @@ class SourceLimits(Constraint):
         """Count a number of identical pods against a limit. The number may be negative."""
         if limits := self.get_limits(source).get(target):
             if (source, target) not in self._used:
-                self._used[source, target] = self.get_used(source, target).copy()
+                self._used[source, target] = self._placed[source, target].copy()
             add_pod_requests(self._used[source, target], requests, count)
             if source in self._headroom:
                 self._update_headroom(source, {target: limits})
@@ -133,7 +157,11 @@ class SourceLimits(Constraint):
         """Return a verdict for each target in which a limit is reached."""
         source, changed = pods.key.source, dict[str, Verdict]()
         limits = self.get_limits(source)
-        for target in filter(limits.__contains__, verdicts):
+        is_open, numbers = (
+            self.fleet.get_open_flags(pods).tolist(),
+            self.fleet.scores.columns.numbers,
+        )
+        for target in (name for name in verdicts if name in limits and not is_open[numbers[name]]):
             requests = self.fleet.adapt(pods, target).requests
             count, resource = self.count_replicas(source, target, requests)
             if count or target not in self.fleet.list_allowed_clusters(pods):

@@ -160,7 +160,13 @@ class Evaluator:
     def get_open_flags(self, pods: EquivalenceClass) -> PassFlags:
         """Return for each cluster whether the constraints allow one more of these pods there."""
         rules = self._get_rules(pods)
-        return self.count_allowed(pods) > 0 if rules.constraints else rules.clusters.flags
+        if rules.adapted:
+            return self.count_allowed(pods) > 0
+        flags = rules.clusters.flags
+        for each in rules.constraints:
+            if (limit := each.count_allowed(pods)) is not None:
+                flags = flags & (limit > 0)
+        return flags
 
     def list_hints(self, pods: EquivalenceClass) -> set[Hint]:
         """Return the hints of all constraints for pods that have just been refused."""
@@ -296,12 +302,16 @@ class Evaluator:
     def get_verdicts(self, pods: EquivalenceClass) -> VerdictsByCluster:
         """Return each cluster's verdict on one of these pods."""
         clusters, _, adapted = self._get_rules(pods)
-        shapes = {variant: self.get_shape(variant) for variant, _ in self.list_variants(pods)}
+        # The flags also leave out a cluster that this cycle removes, which still gets a verdict.
+        allowed = np.array([each is None for each in clusters.exclusions], np.bool_)
+        by_variant = {
+            variant: self.get_shape(variant).list_verdicts(allowed)
+            for variant, _ in self.list_variants(pods)
+        }
         verdicts: VerdictsByCluster = {}
         for number, name in enumerate(self.clusters):
-            verdict = clusters.exclusions[number] or shapes[adapted.get(name, pods)].get_verdict(
-                number
-            )
+            verdict = clusters.exclusions[number] or by_variant[adapted.get(name, pods)][number]
+            assert verdict is not None, "a cluster without an exclusion is allowed"
             if isinstance(verdict, Fits) and self.state.membership.members[name].removing:
                 verdict = Excluded(reason=Exclusion.CLUSTER_REMOVED)
             verdicts[name] = verdict

@@ -13,23 +13,27 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 import msgspec
 import numpy as np
 
+from mcs.decisions.capacity.kernel import Matrix
+from mcs.decisions.capacity.node_columns import CapacityColumns
 from mcs.decisions.capacity.node_fit import count_replicas
 from mcs.decisions.capacity.scale_up import get_log_time_unix_s
 from mcs.decisions.capacity.shapes import PassFlags
 from mcs.decisions.constraints.constraint import FleetView
 from mcs.decisions.constraints.source_limits import SourceLimits
 from mcs.decisions.queue.order import PodQueue, Rank
-from mcs.events.decisions import GroupTooLarge, Insufficient, NodesReserved, ReservedNode
+from mcs.events.decisions import GroupTooLarge, Insufficient, NodesReserved
 from mcs.projections.equivalence import (
     EquivalenceClass,
     VerdictsByCluster,
     round_up_deadline,
 )
+from mcs.projections.node_usage import Rows
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import PODS
@@ -83,6 +87,46 @@ class HeldReservation(NamedTuple):
         return len(nodes) > 1 or any(node.requests.get(PODS, 1) > 1 for node in nodes)
 
 
+class _Footprint(NamedTuple):
+    """The capacity that a reservation takes on those of its nodes that exist.
+
+    Attributes:
+        amounts: The reserved requests, by resource and entry of `rows`.
+        names: The names of the nodes, by cluster.
+        totals: The sum of the reserved requests, by cluster.
+    """
+
+    event: NodesReserved
+    rows: Rows
+    amounts: Matrix
+    names: dict[str, list[str]]
+    totals: dict[str, Counter[str]]
+
+
+class _FootprintCache(dict[str, _Footprint]):
+    """The footprint of each holder, which is valid until a node changes."""
+
+
+def _build_footprint(columns: CapacityColumns, event: NodesReserved) -> _Footprint:
+    rows: list[int] = []
+    amounts = np.zeros((len(columns.free), len(event.nodes)), np.int64)
+    names: dict[str, list[str]] = {}
+    totals: dict[str, Counter[str]] = {}
+    for node in event.nodes:
+        row = columns.find_row(node.cluster, node.name)
+        if row is None or (state := columns.nodes[row]) is None:
+            continue
+        requests = {
+            name: amount for name, amount in node.requests.items() if name in state.allocatable
+        }
+        requests[PODS] = node.requests.get(PODS, 1)
+        amounts[columns.get_resource_indexes(requests), len(rows)] = list(requests.values())
+        rows.append(row)
+        names.setdefault(node.cluster, []).append(node.name)
+        totals.setdefault(node.cluster, Counter()).update(requests)
+    return _Footprint(event, np.array(rows, np.intp), amounts[:, : len(rows)], names, totals)
+
+
 class ReservedCapacity:
     """The node reservations during one cycle, and which of them the current pod must honor.
 
@@ -90,13 +134,13 @@ class ReservedCapacity:
         fleet: The capacity from which honored reservations are subtracted.
         queue: The order of the waiting pods.
         limits: The limits against which honored reservations count.
-        on_release: The function to call when capacity has become free again.
+        on_change: The function to call when other reservations are honored.
 
     Attributes:
         held: The reservations of the waiting pods, by the holder's UID.
         starting: The cluster and node of each holder that is placed, but not bound yet.
-        nodes: The number of honored reservations on each node that has any, by cluster and name.
-        is_unreserved: For each row of the capacity, whether its node is not in `nodes`.
+        honored: The reservations that the current pod must honor.
+        is_unreserved: For each row of the capacity, whether its node has no honored reservation.
     """
 
     def __init__(
@@ -104,22 +148,23 @@ class ReservedCapacity:
         fleet: FleetView,
         queue: PodQueue,
         limits: SourceLimits,
-        on_release: Callable[[], None],
+        on_change: Callable[[], None],
     ) -> None:
         self.held: dict[str, HeldReservation] = {}
         self.starting: set[tuple[str, str]] = set()
-        self.nodes: Counter[tuple[str, str]] = Counter()
+        self.honored: list[NodesReserved] = []
         self.is_unreserved: PassFlags = np.ones(len(fleet.scores.columns.nodes), np.bool_)
         self._fleet = fleet
         self._state = state = fleet.state
         self._scores = fleet.scores
         self._queue = queue
         self._limits = limits
-        self._on_release = on_release
-        self._honored: dict[str, NodesReserved] = {}
+        self._on_change = on_change
+        self._honored: list[_Footprint] = []
+        columns = fleet.scores.columns
+        version = columns.layouts, sum(columns.node_reports)
+        self._footprints = fleet.scores.get_cache(_FootprintCache, version)
         self._avoided: dict[object, list[str]] = {}
-        # The names of the nodes of each honored reservation, by cluster and by the holder's UID.
-        self._names: dict[str, dict[str, list[str]]] = {}
         for uid, event in state.node_reservations.items():
             holder = state.backlog.proxies.get(uid)
             if holder is None or not state.policy.reserve_after_s:
@@ -133,29 +178,36 @@ class ReservedCapacity:
 
     def honor_reservations_ahead_of(self, proxy: Proxy | None) -> None:
         """Subtract exactly the reservations that a pod must honor, or none if `proxy` is None."""
-        if not (self.held or self._honored):
+        if not (self.held or self.honored):
             return
-        wanted = {each.uid: each for each in self._list_ahead(proxy)} if proxy else {}
-        for uid, event in list(self._honored.items()):
-            if wanted.get(uid) is not event:
-                self._subtract(self._honored.pop(uid), -1)
-                self._on_release()
-        for uid, event in wanted.items():
-            if uid not in self._honored:
-                self._honored[uid] = event
-                self._subtract(event, 1)
+        wanted = sorted(self._list_ahead(proxy), key=attrgetter("uid")) if proxy else []
+        if wanted == self.honored:
+            return
+        self.honored, self._honored = wanted, [*map(self._get_footprint, wanted)]
+        self._avoided.clear()
+        self._on_change()
+        self.is_unreserved[:] = True
+        self._limits.set_reserved((each.event.source, each.totals) for each in self._honored)
+        if not wanted:
+            self._scores.columns.clear_set_aside()
+            return
+        rows = np.concatenate([each.rows for each in self._honored])
+        self._scores.columns.set_aside(
+            rows, np.concatenate([each.amounts for each in self._honored], 1)
+        )
+        self.is_unreserved[rows] = False
 
     def find_blocking(self, pods: EquivalenceClass, cluster: str) -> Iterator[NodesReserved]:
         """Yield the honored reservations on the nodes of a cluster that would suit these pods."""
-        for uid, names in sorted(self._names.get(cluster, {}).items()):
-            if self._select_suitable(pods, cluster, names):
-                yield self._honored[uid]
+        for each in self._honored:
+            if cluster in each.names and self._select_suitable(pods, cluster, each.names[cluster]):
+                yield each.event
 
     def mark_verdicts(
         self, pods: EquivalenceClass, verdicts: VerdictsByCluster
     ) -> VerdictsByCluster:
         """Return the verdicts, with `reserved` set where a reservation is in the pods' way."""
-        return self._mark(pods, verdicts, self._names)
+        return self._mark(pods, verdicts, self._list_clusters())
 
     def mark_verdicts_for_log(
         self, proxy: Proxy, pods: EquivalenceClass, verdicts: VerdictsByCluster, waiting_count: int
@@ -174,12 +226,15 @@ class ReservedCapacity:
         recorded = self._state.backlog.get_recorded_verdicts(proxy)
         clusters = (
             cluster
-            for cluster in self._names
+            for cluster in self._list_clusters()
             if waiting_count <= MAX_MARKED_PODS
             or cluster == proxy.source
             or getattr(recorded.get(cluster), "reserved", False)
         )
         return self._mark(pods, verdicts, clusters)
+
+    def _list_clusters(self) -> set[str]:
+        return {cluster for each in self._honored for cluster in each.names}
 
     def _mark(
         self, pods: EquivalenceClass, verdicts: VerdictsByCluster, clusters: Iterable[str]
@@ -205,11 +260,9 @@ class ReservedCapacity:
                 node = inventory.nodes[cluster][name]
                 return not is_starting and not count_replicas(requests, node, used)[0]
 
-            names = (
-                name
-                for each, name in self.nodes.keys() | self.starting
-                if each == cluster and len(name) <= MAX_NODE_NAME_LENGTH
-            )
+            reserved = {name for each, name in self.starting if each == cluster}
+            reserved.update(*(each.names.get(cluster, ()) for each in self._honored))
+            names = (name for name in reserved if len(name) <= MAX_NODE_NAME_LENGTH)
             suitable = self._select_suitable(pods, cluster, names)
             self._avoided[key] = sorted(suitable, key=lambda name: (is_full(name), name))
         return self._avoided[key]
@@ -232,35 +285,13 @@ class ReservedCapacity:
             if held.rank < rank and not (is_own or ends_in_time):
                 yield held.event
 
-    def _subtract(self, event: NodesReserved, sign: int) -> None:
-        self._avoided.clear()
-        for node in filter(self._exists, event.nodes):
-            offered = self._state.inventory.nodes[node.cluster][node.name].allocatable
-            requests = {name: amount for name, amount in node.requests.items() if name in offered}
-            # The following call adds one pod slot by itself.
-            requests[PODS] = node.requests.get(PODS, 1) - 1
-            self._scores.book(node.cluster, node.name, requests, sign)
-            self._limits.add_usage(event.source, node.cluster, requests, sign)
-            # A limit counts one pod for each call, whatever the requests say.
-            self._limits.add_usage(event.source, node.cluster, {}, sign * requests[PODS])
-        if sign > 0:
-            for node in event.nodes:
-                self._names.setdefault(node.cluster, {}).setdefault(event.uid, []).append(node.name)
-                self.nodes[node.cluster, node.name] += 1
-        else:
-            for node in event.nodes:
-                self._names[node.cluster].pop(event.uid, None)
-                self.nodes[node.cluster, node.name] -= 1
-                if not self.nodes[node.cluster, node.name]:
-                    del self.nodes[node.cluster, node.name]
-
-        for node in event.nodes:
-            if (row := self._scores.columns.find_row(node.cluster, node.name)) is not None:
-                self.is_unreserved[row] = (node.cluster, node.name) not in self.nodes
-
-    def _exists(self, node: ReservedNode) -> bool:
-        nodes = self._state.inventory.nodes.get(node.cluster, {})
-        return node.name in nodes and node.cluster in self._scores.columns.numbers
+    def _get_footprint(self, event: NodesReserved) -> _Footprint:
+        footprint = self._footprints.get(event.uid)
+        if footprint is None or footprint.event is not event:
+            for uid in self._footprints.keys() - self.held.keys():
+                del self._footprints[uid]
+            footprint = self._footprints[event.uid] = _build_footprint(self._scores.columns, event)
+        return footprint
 
     def _select_suitable(
         self, pods: EquivalenceClass, cluster: str, names: Iterable[str]

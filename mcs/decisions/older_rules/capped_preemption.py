@@ -104,7 +104,7 @@ class CappedPreemptionPlanner(PreemptionPlanner):
             self._columns.find_row(cluster, node),
             self._state.inventory.nodes[cluster][node],
         )
-        is_reserved = (cluster, node) in self._evaluator.reserved.nodes
+        is_reserved = row is not None and not self._evaluator.reserved.is_unreserved[row]
         if row is None or is_reserved or find_node_exclusion(pods.constraints, state):
             return None
         return self._get_option_on_node(pods, row)

@@ -72,7 +72,8 @@ class ParkingLot:
         proxy = refusal.proxy
         self.refusals[refusal.pods] = refusal
         self.awake.discard(refusal.pods)
-        slot = self.table.add(compute_room_need(evaluator, refusal), get_review_phase(proxy.uid))
+        phases = get_review_phase(proxy.uid), get_review_phase(proxy.namespace)
+        slot = self.table.add(compute_room_need(evaluator, refusal), phases)
         self.slots[refusal], self.by_slot[slot] = slot, refusal
         uids = self._uids[refusal] = {proxy.uid}
         if refusal.group is not None:
@@ -109,10 +110,9 @@ class ParkingLot:
         """Return the refusals in some slots of the table."""
         return list(map(self.by_slot.__getitem__, slots.tolist()))
 
-    def list_due(self, window: ReviewWindow) -> list[Refusal]:
-        """Return the refusals whose periodic review falls into a window."""
+    def list_due(self, window: ReviewWindow, *, by_namespace: bool = False) -> list[Refusal]:
+        """Return the refusals whose review, or whose namespace's review, falls into a window."""
         if not self.refusals:
             return []
-        return self.list_in_slots(
-            np.flatnonzero(window.select(self.table.phases) & self.table.is_used)
-        )
+        is_due = window.select(self.table.phases[:, int(by_namespace)])
+        return self.list_in_slots(np.flatnonzero(is_due & self.table.is_used))

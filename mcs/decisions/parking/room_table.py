@@ -57,14 +57,14 @@ class RoomTable:
 
     Attributes:
         is_used: Whether each slot holds a class.
-        phases: The review phase of each slot (see `queue.reviews`).
+        phases: The review phases of each slot's first pod and namespace (see `queue.reviews`).
         together: The `RoomNeed.together` of each slot.
         priorities: The number of slots for each distinct `RoomNeed.priorities`.
     """
 
     def __init__(self, cluster_count: int) -> None:
         self.is_used = np.zeros(0, np.bool_)
-        self.phases = np.zeros(0, np.int64)
+        self.phases = np.zeros((0, 2), np.int64)
         self.together = np.zeros(0, np.int64)
         self.priorities: Counter[tuple[int, ...]] = Counter()
         self._requests: dict[str, Column] = {}
@@ -81,7 +81,7 @@ class RoomTable:
         """Whether the table should be rebuilt, because most of its profiles are obsolete."""
         return len(self._profiles) > 2 * len(self.is_used) + 1000
 
-    def add(self, need: RoomNeed, phase: int) -> int:
+    def add(self, need: RoomNeed, phases: tuple[int, int]) -> int:
         """Add a class, and return its slot."""
         if not self._free_slots:
             self._grow()
@@ -90,12 +90,12 @@ class RoomTable:
             self._numbers_by_profile[profile] = len(self._profiles)
             self._profiles.append(profile)
         self._profile_numbers[slot] = self._numbers_by_profile[profile]
-        self.is_used[slot], self.phases[slot], self.together[slot] = True, phase, need.together
+        self.is_used[slot], self.phases[slot], self.together[slot] = True, phases, need.together
         self._clusters[slot] = need.clusters
         self.priorities[need.priorities] += 1
         for name in need.requests:
             if name not in self._requests and len(self._requests) < _MAX_RESOURCES:
-                self._requests[name] = np.zeros_like(self.phases)
+                self._requests[name] = np.zeros_like(self.together)
         for name, amounts in self._requests.items():
             amounts[slot] = need.requests.get(name, 0)
         return slot

@@ -62,7 +62,7 @@ class PlacementBuilder:
     def _list_avoided(self, pods: EquivalenceClass, choice: NodeChoice) -> tuple[str, ...]:
         """Return the nodes of the chosen target that are reserved for other pods."""
         reserved = self._evaluator.reserved
-        if not (reserved.nodes or reserved.starting):
+        if not (reserved.honored or reserved.starting):
             return ()
         names = reserved.list_nodes_to_avoid(pods, choice.target)
         return tuple(name for name in names if name != choice.node)

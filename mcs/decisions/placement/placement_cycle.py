@@ -123,7 +123,10 @@ class PlacementCycle:
         return (
             (state.backlog.queue.changes.count, evaluator.scores.columns.reported.count),
             (evaluator.read_hint(NODE_PROPERTIES), get_reservation_time_s(state)),
-            (lot.list_due(self._reviews), lot.list_due(self._reservations.reviews)),
+            (
+                lot.list_due(self._reviews),
+                lot.list_due(self._reservations.reviews, by_namespace=True),
+            ),
         )
 
     def _list_turns(self) -> Iterator[Turn]:
@@ -132,15 +135,12 @@ class PlacementCycle:
         wakeups.begin()
         if reservations.is_active:
             self._enqueue_for_reservations()
-        seen_changes, has_all_classes = 0, False
+        seen_changes = 0
         while True:
             if seen_changes != reservations.change_count:
                 seen_changes = reservations.change_count
                 wakeups.follow_reservations()
-            if reservations.spare_reviews and not has_all_classes:
-                has_all_classes = True
-                for pods in wakeups.lot.refusals:
-                    queue.add(pods)
+                self._enqueue_for_reservations()
             wakeups.enqueue_next_candidate()
             turn = queue.peek()
             # A holder can lose its nodes here, and a parked class right behind it may then fit.
@@ -154,12 +154,27 @@ class PlacementCycle:
                 return
 
     def _enqueue_for_reservations(self) -> None:
-        """Give a turn to the parked pods that hold nodes, keep nodes paused, or have a review."""
-        lot, get_class = self._wakeups.lot, self._state.backlog.queue.get_equivalence_class
-        for refusal in (*lot.paused, *lot.list_due(self._reservations.reviews)):
+        """Give a turn to the parked pods that may keep, review or begin a reservation."""
+        lot, reservations = self._wakeups.lot, self._reservations
+        get_class, holder_ranks = self._state.backlog.queue.get_equivalence_class, {}
+        for rank, holder, event in self.evaluator.reserved.held.values():
+            holder_ranks[holder.source, holder.namespace] = rank
+            if (reservations.change_count or reservations.is_due(event)) and (
+                pods := get_class(holder.uid)
+            ):
+                self._queue.add(pods)
+        for refusal in lot.paused:
             self._queue.add(refusal.pods)
-        for pods in filter(None, map(get_class, self.evaluator.reserved.held)):
-            self._queue.add(pods)
+        due = (
+            lot.refusals.values()
+            if reservations.spare_reviews
+            else lot.list_due(reservations.reviews, by_namespace=True)
+        )
+        for refusal in due:
+            # A pod cannot reserve nodes while a pod ahead of it in its namespace holds some.
+            namespace = refusal.proxy.source, refusal.proxy.namespace
+            if refusal.rank <= holder_ranks.get(namespace, refusal.rank):
+                self._queue.add(refusal.pods)
 
     def _evaluate(self, turn: Turn) -> bool:
         """Place, postpone or park the pod of a turn. Return False if the cycle must end."""

@@ -1,8 +1,9 @@
 """Spreads the periodic reviews of waiting pods evenly over time.
 
 Almost any change of a node can change why a pod waits, or which nodes it should reserve. Neither
-result is urgent, so each refused class is reviewed once in a period, at a moment that its first
-pod's UID determines. The period grows with the queue, which keeps the work per second constant.
+result is urgent, so each is reviewed once in a period. The UID of a class's first pod determines
+the moment for its reasons, and the name of a namespace determines the moment for its reservation.
+The period grows with the queue, which keeps the work per second constant.
 A short queue is reviewed in every cycle.
 
 The moments depend only on the state, so a replay reviews the same pods in the same cycles.
@@ -33,12 +34,12 @@ class ReviewWindow(NamedTuple):
     until_ms: int
     period_ms: int
 
-    def includes(self, uid: str) -> bool:
-        """Return whether the review of a pod is due."""
+    def includes(self, name: str) -> bool:
+        """Return whether the review of a pod or namespace is due."""
         if not self.period_ms:
             return True
         return (
-            self.until_ms - get_review_phase(uid)
+            self.until_ms - get_review_phase(name)
         ) % self.period_ms < self.until_ms - self.after_ms
 
     def select(self, phases: Column) -> PassFlags:
@@ -52,9 +53,9 @@ class ReviewWindow(NamedTuple):
         return self._replace(period_ms=min(self.period_ms, _round_period(longest_s)))
 
 
-def get_review_phase(uid: str) -> int:
-    """Return a pod's offset within any period, in milliseconds."""
-    return crc32(uid.encode())
+def get_review_phase(name: str) -> int:
+    """Return the offset of a pod's UID or of a namespace within any period, in milliseconds."""
+    return crc32(name.encode())
 
 
 def estimate_review_cost(state: State) -> int:

@@ -15,8 +15,8 @@ before any pod behind it is placed. The oldest pods therefore choose their nodes
     time for a review, and pods have ended on its nodes  renew the reservation
     time for a review, and no pod has ended              try other nodes, or else pause
 
-In a long queue, a pod searches for nodes only during its periodic review (see `queue.reviews`),
-which takes place at least once in each tick of the reservation clock.
+In a long queue, a pod searches for nodes only during the review of its namespace (see
+`queue.reviews`), which takes place about once in each tick of the reservation clock.
 
 Some pods never end, and mcs cannot tell them from pods that run for long. A reservation that stalls
 therefore gives up its nodes, and its patience doubles after every second stall. It thus
@@ -36,7 +36,7 @@ from mcs.decisions.capacity.scale_up import was_created_by
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.reserved import HeldReservation, get_reservation_time_s, get_tick_s
 from mcs.decisions.queue.order import Rank
-from mcs.decisions.queue.reviews import ReviewWindow
+from mcs.decisions.queue.reviews import ReviewWindow, get_review_phase
 from mcs.decisions.reservations.assignment import NodeId
 from mcs.decisions.reservations.demand import Demand
 from mcs.decisions.reservations.known_start import compute_known_start_s
@@ -63,6 +63,7 @@ _STALLS_PER_PAUSE: Final = 4
 _SUCCESSORS: Final = 4
 """The number of pods that may try to reserve nodes as soon as another reservation ends."""
 
+_SEARCHES_PER_NAMESPACE: Final = 8
 _MAX_DOUBLINGS: Final = 20
 _MAX_STALLED_NODES: Final = 256
 _MAX_NODES_TO_CHANGE_AT_ONCE: Final = 16
@@ -88,7 +89,8 @@ class ReservationPlanner:
             for uid in state.node_reservations
         )
         self.spare_reviews = _SUCCESSORS if has_ended else 0
-        self._has_new_nodes = False
+        self._has_more_nodes = False
+        self._searches: Counter[tuple[str, str]] = Counter()
         self._state = state
         self._evaluator = evaluator
         self._held = evaluator.reserved.held
@@ -154,14 +156,17 @@ class ReservationPlanner:
         if not self.is_active or proxy.uid in self._reviewed:
             return False
         if proxy.uid in self._held:
-            return self._has_new_nodes or self._is_due(self._held[proxy.uid].event)
+            # The pods ahead of a holder may just have taken its nodes, or its share of all nodes.
+            event = self._held[proxy.uid].event
+            is_displaced = self.change_count > 0 and not self._are_nodes_available(event)
+            return self._has_more_nodes or is_displaced or self.is_due(event)
         if self._now_s < proxy.paused_until_s:
             self._mark_taken(proxy.paused_nodes)
         cutoff_s = self._now_s - self._state.policy.reserve_after_s
         return (
             self._has_slot(proxy)
             and proxy.reserves_from_s <= self._now_s
-            and (self.spare_reviews > 0 or self.reviews.includes(proxy.uid))
+            and (self.spare_reviews > 0 or self._has_review(proxy))
             and was_created_by(proxy, cutoff_s)
         )
 
@@ -174,6 +179,7 @@ class ReservationPlanner:
         """
         self._reviewed.add(proxy.uid)
         held = self._held.get(proxy.uid)
+        self._searches[proxy.source, proxy.namespace] += 1
         if held is None and self.spare_reviews:
             self.spare_reviews -= 1
         decision: NodesReserved | NodesReleased | None = None
@@ -200,7 +206,7 @@ class ReservationPlanner:
             return plan and self._build_reservation(proxy, plan, stalls, stalled)
         is_from_this_tick = current.review_at_s == self._compute_review_time_s(stalls)
         is_large = len(current.nodes) > _MAX_NODES_TO_CHANGE_AT_ONCE
-        if (is_from_this_tick and is_large) or not self._is_due(current):
+        if (is_from_this_tick and is_large) or not self.is_due(current):
             return current
         present = search.evaluate(current.nodes, stalled)
         # Pods that end before the known start raise the shortfall, but are no reason to move.
@@ -269,26 +275,48 @@ class ReservationPlanner:
         doublings = min(stalls // _STALLS_PER_DOUBLING, _MAX_DOUBLINGS)
         return min(self._now_s + (patience_s << doublings), MAX_AMOUNT)
 
-    def _is_due(self, event: NodesReserved) -> bool:
-        return self._now_s >= event.review_at_s or self.reviews.includes(event.uid)
+    def _has_review(self, proxy: Proxy) -> bool:
+        """Return whether the periodic review of its namespace includes a pod without nodes.
+
+        Each review includes the first candidates of the namespace. If these find no nodes, the
+        other candidates take turns from one review to the next.
+        """
+        reviews, namespace = self.reviews, (proxy.source, proxy.namespace)
+        if not reviews.includes(proxy.namespace):
+            return False
+        if not reviews.period_ms or self._searches[namespace] < _SEARCHES_PER_NAMESPACE:
+            return True
+        turns = 1 + self._state.backlog.queue.namespaces[namespace] // _SEARCHES_PER_NAMESPACE
+        period = (reviews.until_ms - get_review_phase(proxy.namespace)) // reviews.period_ms
+        return (period + get_review_phase(proxy.uid)) % turns == 0
+
+    def is_due(self, event: NodesReserved) -> bool:
+        """Return whether a reservation must be reviewed in this cycle."""
+        return self._now_s >= event.review_at_s or self.reviews.includes(event.namespace)
 
     def _has_slot(self, proxy: Proxy) -> bool:
         is_first_in_namespace = (proxy.source, proxy.namespace) not in self._namespaces
         return is_first_in_namespace and len(self._namespaces) < MAX_RESERVATIONS
 
     def _are_nodes_available(self, event: NodesReserved) -> bool:
-        taken = self._taken
-        return not any(node.name in taken.get(node.cluster, ()) for node in event.nodes) and all(
-            count <= count_reservable_nodes(self._state, cluster, len(taken.get(cluster, ())))
-            for cluster, count in Counter(node.cluster for node in event.nodes).items()
-        )
+        names: dict[str, list[str]] = {}
+        for node in event.nodes:
+            names.setdefault(node.cluster, []).append(node.name)
+        for cluster, wanted in names.items():
+            taken = self._taken.get(cluster, set())
+            if not taken.isdisjoint(wanted) or len(wanted) > count_reservable_nodes(
+                self._state, cluster, len(taken)
+            ):
+                return False
+        return True
 
     def _record(self, proxy: Proxy, decision: NodesReserved | NodesReleased) -> None:
         if decision is not self._state.node_reservations.get(proxy.uid):
             self._decisions[proxy.uid] = decision
             self.change_count += 1
-            # The holders behind this pod must check whether their reservations are still allowed.
-            self._has_new_nodes |= isinstance(decision, NodesReserved)
+            held = self._held.get(proxy.uid)
+            if isinstance(decision, NodesReserved):
+                self._has_more_nodes |= held is None or len(decision.nodes) > len(held.event.nodes)
         if isinstance(decision, NodesReleased):
             del self._held[proxy.uid]
             self._mark_taken(decision.paused_nodes)
