@@ -208,22 +208,18 @@ class PodShapeCapacity:
         if self._verdicts[0] != version:
             self.update(numbers)
             is_batched = columns.names_unmet_requests and len(numbers) > 1
-            shortages = self._list_shortages() if is_batched else {}
+            shortages = self._list_shortages(allowed) if is_batched else {}
             verdicts: list[Verdict | None] = [None] * len(allowed)
             for number in numbers:
                 verdicts[number] = shortages.get(number) or self.get_verdict(number)
             self._verdicts = version, verdicts
         return self._verdicts[1]
 
-    def _list_shortages(self) -> dict[int, Insufficient]:
+    def _list_shortages(self, allowed: PassFlags) -> dict[int, Insufficient]:
         """Return the verdict of each cluster that has suitable nodes but no room, in one pass."""
         columns, names = self._columns, [name for name, _ in self._requested]
         keys = self._counter.compute_node_sort_keys(slice(0, len(columns.nodes)))
-        is_lacking = keys < 0
-        for index, (_, amount) in zip(
-            columns.get_resource_indexes(names), self._requested, strict=True
-        ):
-            is_lacking &= columns.offered[index] >= amount
+        is_lacking = (keys < 0) & self.find_suitable_rows(allowed)
         cells = (columns.place * len(names) - 1 - keys)[is_lacking]
         counts = np.bincount(cells, minlength=len(self.rooms) * len(names)).reshape(-1, len(names))
         # Ties go to the first name.
@@ -327,6 +323,15 @@ class PodShapeCapacity:
             fit = EmptyFit(int(counts.sum()), int(np.count_nonzero(counts)))
             cached = self._empty_fits[cluster] = version, fit
         return cached[1]
+
+    def find_suitable_rows(self, clusters: PassFlags) -> PassFlags:
+        """Return for each row whether such a pod would fit on the empty node, in some clusters."""
+        self.eligible.update(np.flatnonzero(clusters).tolist())
+        columns = self._columns
+        flags: PassFlags = self.eligible.rows & clusters[columns.place]
+        for name, amount in self._requested:
+            flags &= columns.offered[columns.get_resource_indexes((name,))[0]] >= amount
+        return flags
 
     def compute_suitable_flags(self, cluster: int, rows: list[int]) -> list[bool]:
         """Return whether such a pod would fit on each of some rows of a cluster if it was empty."""

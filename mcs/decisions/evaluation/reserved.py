@@ -164,6 +164,8 @@ class ReservedCapacity:
         columns = fleet.scores.columns
         version = columns.layouts, sum(columns.node_reports)
         self._footprints = fleet.scores.get_cache(_FootprintCache, version)
+        # The reservations in each cluster, with the value of `held` from which they stem.
+        self._by_cluster: tuple[object, dict[str, list[HeldReservation]]] = None, {}
         self._avoided: dict[object, list[str]] = {}
         for uid, event in state.node_reservations.items():
             holder = state.backlog.proxies.get(uid)
@@ -180,7 +182,11 @@ class ReservedCapacity:
         """Subtract exactly the reservations that a pod must honor, or none if `proxy` is None."""
         if not (self.held or self.honored):
             return
-        wanted = sorted(self._list_ahead(proxy), key=attrgetter("uid")) if proxy else []
+        wanted = (
+            sorted(self._list_ahead(proxy, self.held.values()), key=attrgetter("uid"))
+            if proxy
+            else []
+        )
         if wanted == self.honored:
             return
         self.honored, self._honored = wanted, [*map(self._get_footprint, wanted)]
@@ -202,6 +208,19 @@ class ReservedCapacity:
         for each in self._honored:
             if cluster in each.names and self._select_suitable(pods, cluster, each.names[cluster]):
                 yield each.event
+
+    def find_holder_in_source(self, proxy: Proxy, pods: EquivalenceClass) -> str:
+        """Return the UID of a holder that keeps a pod off a suitable node of its source, or ""."""
+        if self._by_cluster[0] != self.held:
+            self._by_cluster = dict(self.held), {}
+            for held in self.held.values():
+                for cluster in self._get_footprint(held.event).names:
+                    self._by_cluster[1].setdefault(cluster, []).append(held)
+        for event in self._list_ahead(proxy, self._by_cluster[1].get(proxy.source, ())):
+            names = self._get_footprint(event).names.get(proxy.source)
+            if names and self._select_suitable(pods, proxy.source, names):
+                return event.uid
+        return ""
 
     def mark_verdicts(
         self, pods: EquivalenceClass, verdicts: VerdictsByCluster
@@ -267,7 +286,9 @@ class ReservedCapacity:
             self._avoided[key] = sorted(suitable, key=lambda name: (is_full(name), name))
         return self._avoided[key]
 
-    def _list_ahead(self, proxy: Proxy) -> Iterator[NodesReserved]:
+    def _list_ahead(
+        self, proxy: Proxy, among: Iterable[HeldReservation]
+    ) -> Iterator[NodesReserved]:
         order, ends_s = proxy.queue_sort_key, None
         members = self._state.backlog.queue.groups.get(proxy.group_key) if proxy.group else None
         if members is not None and members.waiting and not members.served:
@@ -278,7 +299,7 @@ class ReservedCapacity:
             starts_s = get_reservation_time_s(self._state) + 2 * get_tick_s(self._state)
             ends_s = starts_s + round_up_deadline(proxy.deadline_s)
         rank = self._queue.get_rank(order)
-        for held in self.held.values():
+        for held in among:
             is_member = members is not None and held.holder.uid in members.declared
             is_own = is_member and held.is_for_gang
             ends_in_time = ends_s is not None and ends_s <= held.event.start_by_s

@@ -24,20 +24,6 @@ from mcs.projections.state import State
 from mcs.quantities import Resources
 
 
-def watch_reservation(uid: str) -> Hint:
-    """Return the hint that the cycle signals when the reservation of a pod moves or ends."""
-    return Hint(_read_nothing, ("holder", uid))
-
-
-def watch_reserved_nodes(cluster: str) -> Hint:
-    """Return the hint that the cycle signals when nodes of a cluster become reserved."""
-    return Hint(_read_nothing, ("cluster", cluster))
-
-
-def _read_nothing(*_: object) -> None:
-    """Return a constant, for the hints that are signaled instead of read."""
-
-
 class _SeenReservation(NamedTuple):
     """The properties of a reservation that affect other pods."""
 
@@ -118,13 +104,16 @@ class ChangeTracker:
         }
         hints, rows = set[Hint](), set[int]()
         for uid, old in before.items():
-            for node in old.nodes if self._reservations.get(uid) != old else ():
-                hints |= {watch_reservation(uid), watch_limit(old.source, node.cluster)}
+            if self._reservations.get(uid) == old:
+                continue
+            self.lot.forget_blocking_holder((node.cluster for node in old.nodes), uid)
+            for node in old.nodes:
+                hints.add(watch_limit(old.source, node.cluster))
                 if (row := evaluator.scores.columns.find_row(node.cluster, node.name)) is not None:
                     rows.add(row)
         for uid, new in self._reservations.items():
             if before.get(uid) != new:
-                hints.update(watch_reserved_nodes(node.cluster) for node in new.nodes)
+                self.lot.forget_blocking_holder((node.cluster for node in new.nodes), "")
         return hints, rows
 
     def _is_lot_valid(self, evaluator: Evaluator) -> bool:

@@ -49,7 +49,7 @@ class ParkingLot:
         hint_values: The value of each hint when the last cycle read it.
         fragile: The refusals that any change could alter.
         paused: The refusals of the pods whose reservation has stalled.
-        unexplained: The refusals whose reasons must be recorded without waiting for a review.
+        unexplained: The refusals whose reasons may have to be recorded before their next review.
     """
 
     def __init__(self, cluster_count: int) -> None:
@@ -60,6 +60,7 @@ class ParkingLot:
         self.by_slot: dict[int, Refusal] = {}
         self.by_uid: RefusalIndex[str] = RefusalIndex()
         self.by_group: RefusalIndex[GroupKey] = RefusalIndex()
+        self.by_source: RefusalIndex[str] = RefusalIndex()
         self.by_hint: RefusalIndex[Hint] = RefusalIndex()
         self.hint_values: dict[Hint, object] = {}
         self.fragile: set[Refusal] = set()
@@ -81,6 +82,8 @@ class ParkingLot:
             uids.update(declared, (each.parent for each in declared.values() if each.parent))
             self.by_group.add((proxy.group_key,), refusal)
         self.by_uid.add(uids, refusal)
+        self.by_source.add((proxy.source,), refusal)
+        self.unexplained.add(refusal)
         self.by_hint.add(refusal.hints, refusal)
         self.hint_values.update((hint, evaluator.read_hint(hint)) for hint in refusal.hints)
         if refusal.is_fragile:
@@ -96,11 +99,20 @@ class ParkingLot:
         del self.by_slot[slot]
         self.table.remove(slot)
         self.by_uid.remove(self._uids.pop(refusal), refusal)
+        self.by_source.remove((refusal.proxy.source,), refusal)
         self.by_hint.remove(refusal.hints, refusal)
         if refusal.group_key is not None:
             self.by_group.remove((refusal.group_key,), refusal)
         for each in (self.fragile, self.paused, self.unexplained):
             each.discard(refusal)
+
+    def forget_blocking_holder(self, clusters: Iterable[str], holder: str) -> None:
+        """Make the next deferrals check again the pods of some sources that have this blocker."""
+        for cluster in set(clusters):
+            for refusal in self.by_source.get(cluster, ()):
+                if refusal.blocking_holder == holder:
+                    refusal.blocking_holder = None
+                    self.unexplained.add(refusal)
 
     def list_siblings(self, refusal: Refusal) -> Collection[Refusal]:
         """Return the refusals of all classes in the same group, including this refusal."""

@@ -30,6 +30,8 @@ class Refusal(msgspec.Struct, eq=False, kw_only=True):
         is_fragile: Whether any change could alter the result. For example, the heuristic for a
             mixed gang can succeed after capacity has shrunk.
         source_signal: The part of the current reasons on which the source's agent acts.
+        blocking_holder: The UID of a pod whose reservation keeps this pod off a node of its source.
+            The agent acts on this too. The value is None while it has to be computed again.
     """
 
     proxy: Proxy
@@ -42,6 +44,7 @@ class Refusal(msgspec.Struct, eq=False, kw_only=True):
     hints: set[Hint] = set()
     is_fragile: bool = False
     source_signal: SourceSignal | None = None
+    blocking_holder: str | None = None
 
     @property
     def group_reasons(self) -> WaitingReasons | None:
@@ -61,10 +64,8 @@ class SourceSignal(NamedTuple):
         group: The verdict on the pod's whole group, if any.
         is_target: Whether the source has a verdict.
         exclusion: The rule that excludes the source as a whole, if any.
-        is_behind_reservation: Whether a node of the source that suits the pod is reserved.
     """
 
     group: GroupVerdict | None
     is_target: bool
     exclusion: Excluded | None
-    is_behind_reservation: bool

@@ -26,8 +26,8 @@ from mcs.decisions.queue.reviews import ReviewWindow, estimate_review_cost
 from mcs.events.decisions import Insufficient, Verdict
 from mcs.projections.equivalence import VerdictsByCluster, WaitingReasons
 
-MAX_VERDICTS: Final = 2048
-"""The most pairs of a class and a cluster that one cycle explains."""
+MAX_VERDICTS: Final = 1024
+"""The most work that one cycle spends on reasons (see `estimate_review_cost`)."""
 
 
 class DeferralWriter:
@@ -47,6 +47,10 @@ class DeferralWriter:
         for refusal in sorted(lot.unexplained, key=by_rank):
             if len(selected) > limit:
                 break
+            if refusal.blocking_holder is None:
+                refusal.blocking_holder = self._evaluator.reserved.find_holder_in_source(
+                    refusal.proxy, refusal.pods
+                )
             if lacks_current_signal(self._state, refusal):
                 selected.append(refusal)
             else:

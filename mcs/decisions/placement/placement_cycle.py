@@ -34,7 +34,7 @@ from mcs.decisions.placement.deferrals import DeferralWriter
 from mcs.decisions.placement.placer import Attempt, Placer
 from mcs.decisions.placement.relocation import relocate_stuck_pods
 from mcs.decisions.placement.shares import NamespaceShares
-from mcs.decisions.placement.verdicts import lacks_current_signal, set_source_signal
+from mcs.decisions.placement.verdicts import set_source_signal
 from mcs.decisions.queue.active_queue import ActiveQueue, Turn
 from mcs.decisions.queue.reviews import get_review_window
 from mcs.decisions.reservations.demand import Demand
@@ -110,8 +110,13 @@ class PlacementCycle:
         wakeups, before = self._wakeups, self._budget.bytes
         if not self._state.backlog.queue.classes or wakeups.is_quiet(self._get_version()):
             return True
-        writer = DeferralWriter(self.evaluator, self._budget, self.placed)
-        if not (self.place_and_reserve() and writer.defer_due(wakeups.lot, self._reviews)):
+        if not self.place_and_reserve():
+            return False
+        if self._reservations.change_count:
+            wakeups.follow_reservations()
+        if not DeferralWriter(self.evaluator, self._budget, self.placed).defer_due(
+            wakeups.lot, self._reviews
+        ):
             return False
         if self._budget.bytes == before:
             wakeups.mark_quiet(self._get_version())
@@ -230,8 +235,6 @@ class PlacementCycle:
         if not refusal.is_silent:
             set_source_signal(evaluator, refusal)
         self._wakeups.park(refusal)
-        if lacks_current_signal(self._state, refusal):
-            self._wakeups.lot.unexplained.add(refusal)
 
     def _reserve(self, refusal: Refusal) -> None:
         """Let a refused pod, or the first member of a refused gang, reserve nodes if it is due."""

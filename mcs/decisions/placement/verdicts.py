@@ -10,7 +10,6 @@ from mcs.decisions.evaluation.reserved import get_reservation_time_s
 from mcs.decisions.evaluation.small_clusters import exclude_too_small_clusters
 from mcs.decisions.groups.gang_scheduling import mark_group_too_large
 from mcs.decisions.groups.inferred_placement import refine_member_verdicts
-from mcs.decisions.parking.changes import watch_reservation, watch_reserved_nodes
 from mcs.decisions.parking.refusal import Refusal, SourceSignal
 from mcs.events.decisions import Excluded, Exclusion, GroupTooLarge, Insufficient
 from mcs.projections.equivalence import VerdictsByCluster, WaitingReasons
@@ -58,10 +57,7 @@ def set_source_signal(evaluator: Evaluator, refusal: Refusal) -> None:
         exclusion = evaluator.filter_clusters(refusal.variant).exclusions[number]
         verdicts[source] = exclusion or Insufficient(resource="")
     verdicts = _refine(evaluator, refusal, evaluator.explain(refusal.variant, verdicts))
-    signal = _extract_signal(WaitingReasons(verdicts), source)
-    blocking = next(evaluator.reserved.find_blocking(refusal.pods, source), None)
-    refusal.source_signal = signal._replace(is_behind_reservation=blocking is not None)
-    refusal.hints.add(watch_reservation(blocking.uid) if blocking else watch_reserved_nodes(source))
+    refusal.source_signal = _extract_signal(WaitingReasons(verdicts), source)
     if refusal.pods.key.deadline_s:
         refusal.hints.add(Hint(_get_backfill_time, (source,)))
 
@@ -75,11 +71,12 @@ def lacks_current_signal(state: State, refusal: Refusal) -> bool:
         return True
     shared = state.backlog.class_reasons.by_class.get(pods.id)
     for reasons in [shared] if shared else pods.list_distinct_reasons():
-        recorded = _extract_signal(reasons, pods.key.source)
-        if not isinstance(reasons.reasons.get(pods.key.source), Insufficient | GroupTooLarge):
-            # Other verdicts have no flag for reservations.
-            recorded = recorded._replace(is_behind_reservation=current.is_behind_reservation)
-        if recorded != current:
+        verdict = reasons.reasons.get(pods.key.source)
+        if isinstance(verdict, Insufficient | GroupTooLarge) and verdict.reserved != bool(
+            refusal.blocking_holder
+        ):
+            return True
+        if _extract_signal(reasons, pods.key.source) != current:
             return True
     return False
 
@@ -94,7 +91,6 @@ def _extract_signal(reasons: WaitingReasons, source: str) -> SourceSignal:
         group=reasons.group,
         is_target=verdict is not None,
         exclusion=exclusion if exclusion and exclusion.reason not in _DEPENDING_ON_NODES else None,
-        is_behind_reservation=getattr(verdict, "reserved", False),
     )
 
 

@@ -20,9 +20,13 @@ from mcs.decisions.capacity.shapes import PassFlags
 from mcs.decisions.policies.candidates import Column
 from mcs.projections.state import State
 
-VERDICTS_PER_S: Final = 64
+VERDICTS_PER_S: Final = 16
 """The rate at which reviews evaluate pairs of a class and a cluster, within a factor of two."""
 
+_SHORT_QUEUE_S: Final = 4
+"""A queue whose period would be shorter than this is reviewed in every cycle."""
+
+_CLUSTERS_PER_BATCH: Final = 8
 _NODES_PER_VERDICT: Final = 2000
 _SHORTEST_PERIOD_MS: Final = 1024
 
@@ -61,13 +65,17 @@ def get_review_phase(name: str) -> int:
 def estimate_review_cost(state: State) -> int:
     """Return the cost of reviewing one class, in verdicts of a cluster of ordinary size."""
     nodes = sum(map(len, state.inventory.nodes.values()))
-    return max(1, len(state.membership.members) + nodes // _NODES_PER_VERDICT)
+    clusters = len(state.membership.members)
+    # The verdicts of all clusters are computed together, so further clusters add little work.
+    clusters = min(clusters, _CLUSTERS_PER_BATCH + clusters // _CLUSTERS_PER_BATCH)
+    return max(1, clusters + nodes // _NODES_PER_VERDICT)
 
 
 def get_review_window(state: State) -> ReviewWindow:
     """Return the reviews that the next cycle has to do."""
     period_s = len(state.backlog.queue.classes) * estimate_review_cost(state) // VERDICTS_PER_S
-    period_ms = _round_period(period_s) if period_s and state.features.whole_queue else 0
+    is_long = period_s >= _SHORT_QUEUE_S and state.features.whole_queue
+    period_ms = _round_period(period_s) if is_long else 0
     return ReviewWindow(state.last_cycle_ms, state.elapsed_ms, period_ms)
 
 

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from itertools import compress
+from functools import cached_property
 from typing import NamedTuple
 
+import numpy as np
+
+from mcs.decisions.capacity.drained import add_pod_slot
 from mcs.decisions.capacity.node_chooser import NodeChoice
-from mcs.decisions.capacity.shapes import PodShapeCapacity
+from mcs.decisions.capacity.shapes import PassFlags, PodShapeCapacity
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.state import State
@@ -30,35 +33,62 @@ class Demand(NamedTuple):
 
 
 class DemandFit:
-    """A calculator of how many pods of a demand would fit in each cluster, if it were drained.
-
-    Attributes:
-        shapes: For each cluster, the classes that may run there on at least one node, and their
-            capacity with that cluster's RuntimeClass.
-    """
+    """A calculator of how many pods of a demand would fit in each cluster, if it were drained."""
 
     def __init__(self, state: State, evaluator: Evaluator, demand: Demand) -> None:
-        self.shapes: dict[str, dict[EquivalenceClass, PodShapeCapacity]] = {}
         self._state = state
-        self._scores = scores = evaluator.scores
+        self._scores = evaluator.scores
         self._counts = demand.counts
+        # The variants of each class, each with a flag for every node that is large enough for it.
+        self._suitable: dict[EquivalenceClass, list[tuple[PodShapeCapacity, PassFlags]]] = {}
+        is_excluded = evaluator.filter.to_flags(demand.excluded_clusters)
         for pods, count in demand.counts.items():
             # A reservation can wait for the limits of its source, but for no other constraint.
             allowed = evaluator.count_allowed(
                 evaluator.get_widest_stage(pods), ignored=evaluator.limits
             )
-            is_open = allowed >= (1 if demand.may_span_clusters else count)
-            for variant, flags in evaluator.list_variants(pods):
-                shape = evaluator.get_shape(variant)
-                for cluster in compress(evaluator.clusters, (flags & is_open).tolist()):
-                    if (
-                        cluster not in demand.excluded_clusters
-                        and scores.get_empty_fit(shape, cluster).nodes
-                    ):
-                        self.shapes.setdefault(cluster, {})[pods] = shape
+            is_open = (allowed >= (1 if demand.may_span_clusters else count)) & ~is_excluded
+            shapes = (
+                (evaluator.get_shape(each), flags) for each, flags in evaluator.list_variants(pods)
+            )
+            self._suitable[pods] = [
+                (shape, shape.find_suitable_rows(flags & is_open)) for shape, flags in shapes
+            ]
+
+    @cached_property
+    def shapes(self) -> dict[str, dict[EquivalenceClass, PodShapeCapacity]]:
+        """The classes that have a suitable node in each cluster, and their capacity there."""
+        columns = self._scores.columns
+        shapes: dict[str, dict[EquivalenceClass, PodShapeCapacity]] = {}
+        for pods, variants in self._suitable.items():
+            for shape, flags in variants:
+                for number in np.flatnonzero(np.bincount(columns.place[flags])).tolist():
+                    shapes.setdefault(columns.clusters[number], {})[pods] = shape
+        return shapes
+
+    def compute_least_shortfalls(self, taken_rows: list[int]) -> dict[str, float]:
+        """Return a lower bound of `NodePlan.shortfall` in each cluster, as a share of the requests.
+
+        The bound is what the best node lacks for one pod. For a mixed gang, the result is empty.
+        """
+        if len(self._suitable) > 1:
+            return {}
+        columns = self._scores.columns
+        least = np.full(len(columns.clusters), np.inf)
+        for shape, flags in next(iter(self._suitable.values())):
+            shares, required = np.where(flags, 0.0, np.inf), add_pod_slot(shape.requests)
+            shares[taken_rows] = np.inf
+            for index, amount in zip(
+                columns.get_resource_indexes(required), required.values(), strict=True
+            ):
+                shares += 1 - np.minimum(np.maximum(columns.free[index], 0), amount) / amount
+            np.minimum.at(least, columns.place, shares)
+        return dict(zip(columns.clusters, least.tolist(), strict=True))
 
     def fits_when_empty(self, clusters: Sequence[str]) -> bool:
         """Return whether each class would fit in empty clusters, which is cheap to find out."""
+        if sum(self._counts.values()) == 1:
+            return any(name in self.shapes for name in clusters)
         return all(
             sum(
                 self._scores.get_empty_fit(*each).pods for each in self._list_shapes(pods, clusters)
@@ -80,16 +110,11 @@ class DemandFit:
             count(self._state.inventory, *each) for each in self._list_shapes(pods, clusters)
         )
 
-    def count_suitable_nodes(
-        self, pods: EquivalenceClass, among: Mapping[str, Collection[str]] | None = None
-    ) -> int:
-        """Count the nodes that are large enough for a class, optionally only those in `among`."""
-        if among is None:
-            shapes = self._list_shapes(pods, list(self.shapes))
-            return sum(self._scores.get_empty_fit(*each).nodes for each in shapes)
+    def count_suitable_nodes(self, pods: EquivalenceClass, rows: list[int] | None = None) -> int:
+        """Count the nodes that are large enough for a class, optionally only those in `rows`."""
+        variants = self._suitable[pods]
         return sum(
-            len(self._scores.select_suitable_nodes(shape, cluster, among[cluster]))
-            for shape, cluster in self._list_shapes(pods, list(among))
+            int(np.count_nonzero(flags if rows is None else flags[rows])) for _, flags in variants
         )
 
     def _list_shapes(

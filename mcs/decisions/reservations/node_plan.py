@@ -12,7 +12,7 @@ from mcs.events.decisions import ReservedNode
 from mcs.projections.state import State
 from mcs.quantities import PODS, Resources, add
 
-_SHORTFALL_SCALE: Final = 1_000_000
+SHORTFALL_SCALE: Final = 1_000_000
 
 
 class NodePlan(NamedTuple):
@@ -65,7 +65,7 @@ def evaluate_nodes(
     return NodePlan(
         stalled_count=sum(id in stalled or id[0] in stalled_clusters for id in blocked),
         unmanaged_count=unmanaged_count,
-        shortfall=sum(-(-_SHORTFALL_SCALE * lacking[name] // total[name]) for name in lacking),
+        shortfall=sum(-(-SHORTFALL_SCALE * lacking[name] // total[name]) for name in lacking),
         nodes=tuple(nodes),
         blocked=tuple(blocked),
         awaits_limit=bool(over_limit),

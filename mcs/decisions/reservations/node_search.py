@@ -10,6 +10,7 @@ after each tick of the reservation clock.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from itertools import accumulate
 from typing import Final
 
 import msgspec
@@ -19,7 +20,12 @@ from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.reserved import get_reservation_time_s, get_tick_s
 from mcs.decisions.reservations.assignment import ClusterAssignment, NodeId
 from mcs.decisions.reservations.demand import Demand, DemandFit
-from mcs.decisions.reservations.node_plan import NodePlan, evaluate_nodes, sum_requests
+from mcs.decisions.reservations.node_plan import (
+    SHORTFALL_SCALE,
+    NodePlan,
+    evaluate_nodes,
+    sum_requests,
+)
 from mcs.events.decisions import ReservedNode
 from mcs.events.frames import FRAME_BYTES
 from mcs.projections.equivalence import EquivalenceClass
@@ -49,6 +55,10 @@ class NodeSearch:
         evaluator: The evaluator of the cycle.
         demand: The pods that need nodes.
         taken: The names of the nodes that pods ahead in the queue have reserved, by cluster.
+        taken_rows: The rows of those nodes.
+
+    Attributes:
+        max_nodes: How many nodes the pods may reserve, given the reservations ahead of them.
     """
 
     def __init__(
@@ -57,14 +67,15 @@ class NodeSearch:
         evaluator: Evaluator,
         demand: Demand,
         taken: Mapping[str, Collection[str]],
+        taken_rows: list[int],
     ) -> None:
         self._state = state
         self._evaluator = evaluator
         self._demand = demand
         self._source = next(iter(demand.counts)).key.source
-        self._taken = taken
+        self._taken, self._taken_rows = taken, taken_rows
         self._fit = DemandFit(state, evaluator, demand)
-        self._max_nodes = self._compute_max_nodes()
+        self.max_nodes = self._compute_max_nodes()
 
     def find_best_plan(
         self, current: Sequence[ReservedNode] = (), stalled: Collection[NodeId] = ()
@@ -80,8 +91,9 @@ class NodeSearch:
         if self._demand.may_span_clusters:
             return self._plan_across_clusters(clusters, kept, stalled)
         best, examined = None, 0
+        known = self._plan_most_promising(clusters, kept, stalled)
         for cluster in clusters:
-            plan = self._plan([cluster], kept, stalled)
+            plan = known[cluster] if cluster in known else self._plan([cluster], kept, stalled)
             if plan is not None and (best is None or plan.is_better_than(best)):
                 best = plan
             examined += len(self._state.inventory.nodes[cluster])
@@ -100,7 +112,7 @@ class NodeSearch:
         This is true for every result of `find_best_plan`, so a reservation cannot move in circles.
         """
         clusters = {node.cluster for node in nodes}
-        if len(nodes) > self._max_nodes or not clusters <= self._fit.shapes.keys():
+        if len(nodes) > self.max_nodes or not clusters <= self._fit.shapes.keys():
             return False
         if len(clusters) > 1 and not self._demand.may_span_clusters:
             return False
@@ -110,6 +122,38 @@ class NodeSearch:
             )
             for cluster in clusters
         )
+
+    def _plan_most_promising(
+        self, clusters: Sequence[str], kept: Collection[NodeId], stalled: Collection[NodeId]
+    ) -> dict[str, NodePlan | None]:
+        """Return the plan for the cluster with the best node, and None for all worse clusters.
+
+        This only saves time. It covers the clusters that `find_best_plan` examines in any case.
+        """
+        least = self._fit.compute_least_shortfalls(self._taken_rows) if len(clusters) > 1 else {}
+        if not least:
+            return {}
+        before = accumulate(
+            (len(self._state.inventory.nodes[name]) for name in clusters), initial=0
+        )
+        names = [
+            name
+            for name, count in zip(clusters, before, strict=False)
+            if count < MAX_EXAMINED_NODES
+        ]
+        first = min(names, key=least.__getitem__)
+        plan = self._plan([first], kept, stalled)
+        if plan is None or plan.stalled_count or plan.unmanaged_count:
+            return {first: plan}
+        # Shortfalls are integers, and a tie goes to the earlier cluster. The margin of one half
+        # covers the rounding errors of the bounds.
+        at = names.index(first)
+        worse = (
+            name
+            for index, name in enumerate(names)
+            if least[name] * SHORTFALL_SCALE > plan.shortfall + (0.5 if index < at else -0.5)
+        )
+        return {**dict.fromkeys(worse), first: plan}
 
     def _matches_demand(self, nodes: Sequence[ReservedNode], clusters: Collection[str]) -> bool:
         """Return whether the reserved requests add up to the requests of the pods."""
@@ -135,7 +179,7 @@ class NodeSearch:
 
     def _list_clusters(self, first: Collection[str]) -> list[str]:
         """Return the clusters that are worth examining, beginning with those in `first`."""
-        if self._max_nodes <= 0:
+        if self.max_nodes <= 0:
             return []
         state = self._state
         names = [
@@ -153,7 +197,7 @@ class NodeSearch:
         """Return how many nodes the pods may reserve, given the reservations ahead of them."""
         limit = MAX_RESERVED_NODES
         for pods in self._demand.counts if self._taken else ():
-            if competing := self._fit.count_suitable_nodes(pods, self._taken):
+            if competing := self._fit.count_suitable_nodes(pods, self._taken_rows):
                 suitable = self._fit.count_suitable_nodes(pods)
                 limit = min(limit, suitable * COMPETING_PERCENT // 100 - competing)
         return limit
@@ -219,7 +263,7 @@ class NodeSearch:
             if left:
                 return []
         nodes = [node for assignment in assignments for node in assignment.list_reserved_nodes()]
-        fits_log = len(nodes) <= self._max_nodes and len(msgspec.json.encode(nodes)) <= FRAME_BYTES
+        fits_log = len(nodes) <= self.max_nodes and len(msgspec.json.encode(nodes)) <= FRAME_BYTES
         return nodes if fits_log else []
 
 

@@ -103,6 +103,7 @@ class ReservationPlanner:
         self._namespaces: set[tuple[str, str]] = set()
         self._tried: set[str] = set()
         self._taken: dict[str, set[str]] = {}
+        self._taken_rows: list[int] = []
         self._decisions: dict[str, NodesReserved | NodesReleased] = {}
 
     def keep_skipped_holder(self, until: Rank | None) -> Rank | None:
@@ -184,13 +185,20 @@ class ReservationPlanner:
             self.spare_reviews -= 1
         decision: NodesReserved | NodesReleased | None = None
         if demand is not None and self._has_slot(proxy) and not proxy.awaits_node:
-            self._evaluator.reserved.honor_reservations_ahead_of(proxy)
-            search = NodeSearch(self._state, self._evaluator, demand, self._taken)
-            decision = self._decide(proxy, held.event if held else None, search)
+            search = NodeSearch(self._state, self._evaluator, demand, self._taken, self._taken_rows)
+            if held is not None and self._may_keep_until_review(held.event, search):
+                decision = held.event
+            elif search.max_nodes > 0:
+                self._evaluator.reserved.honor_reservations_ahead_of(proxy)
+                decision = self._decide(proxy, held.event if held else None, search)
         if decision is None and held is not None:
             decision = _build_loss_of_nodes(held.event)
         if decision is not None:
             self._record(proxy, decision)
+
+    def _may_keep_until_review(self, event: NodesReserved, search: NodeSearch) -> bool:
+        is_within_limits = len(event.nodes) <= search.max_nodes and self._are_nodes_available(event)
+        return is_within_limits and not self.is_due(event)
 
     def _decide(
         self, proxy: Proxy, current: NodesReserved | None, search: NodeSearch
@@ -206,7 +214,7 @@ class ReservationPlanner:
             return plan and self._build_reservation(proxy, plan, stalls, stalled)
         is_from_this_tick = current.review_at_s == self._compute_review_time_s(stalls)
         is_large = len(current.nodes) > _MAX_NODES_TO_CHANGE_AT_ONCE
-        if (is_from_this_tick and is_large) or not self.is_due(current):
+        if is_from_this_tick and is_large:
             return current
         present = search.evaluate(current.nodes, stalled)
         # Pods that end before the known start raise the shortfall, but are no reason to move.
@@ -323,16 +331,21 @@ class ReservationPlanner:
             if decision.reason is ReleaseCause.STALLED:
                 self.spare_reviews = _SUCCESSORS
             return
-        self._held[proxy.uid] = HeldReservation(
-            self._evaluator.queue.get_rank(proxy.queue_sort_key), proxy, decision
-        )
+        if proxy.uid in self._decisions:
+            self._held[proxy.uid] = HeldReservation(
+                self._evaluator.queue.get_rank(proxy.queue_sort_key), proxy, decision
+            )
         self._namespaces.add((proxy.source, proxy.namespace))
         self._mark_taken((node.cluster, node.name) for node in decision.nodes)
 
     def _mark_taken(self, nodes: Iterable[NodeId]) -> None:
         """Keep the pods behind the current pod from reserving these nodes."""
         for cluster, name in nodes:
-            self._taken.setdefault(cluster, set()).add(name)
+            names = self._taken.setdefault(cluster, set())
+            row = self._evaluator.scores.columns.find_row(cluster, name)
+            if row is not None and name not in names:
+                self._taken_rows.append(row)
+            names.add(name)
 
 
 def _build_loss_of_nodes(event: NodesReserved) -> NodesReleased:

@@ -13,7 +13,7 @@ FAST_SEEDS = 30
 
 def scale_limits_down(monkeypatch, seed):
     """Make most of these small worlds reach the limits that only large fleets reach otherwise."""
-    monkeypatch.setattr(reviews, "VERDICTS_PER_S", (64, 2, 2)[seed % 3])
+    monkeypatch.setattr(reviews, "VERDICTS_PER_S", (16, 1, 2)[seed % 3])
     if seed % 4 == 1:
         monkeypatch.setattr(shares, "PLACING_BYTES", 1500)
         monkeypatch.setattr(deferrals, "MAX_VERDICTS", 12)
