@@ -11,6 +11,7 @@ node uses no capacity of real nodes until it is bound.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 
 from mcs.events.observations import NodeObserved, PodsObserved
 from mcs.names import get_pool_of_prospective_node
@@ -47,6 +48,8 @@ class Inventory:
         self.cache: object | None = None
         self._registry = NodeNumberRegistry()
         self.pods = UnmanagedPods(self._registry)
+        # A bound method would form a reference cycle, which is never freed after `gc.freeze()`.
+        self._ensure_usage = partial(_ensure_usage, self.usage, self._registry)
         self.prospects = ProspectiveNodes(self.usage, self._ensure_usage)
         self._bookings = Bookings(self.nodes, self.usage)
         self._nodes_digest: TableDigest[tuple[str, str]] = TableDigest()
@@ -210,6 +213,10 @@ class Inventory:
         """Return the excess of booked resources on each overcommitted node of a cluster."""
         return self._bookings.list_overcommitments(cluster)
 
+    def drop_caches(self) -> None:
+        """Drop the scheduler's arrays, which form reference cycles with the tables of nodes."""
+        self.cache = self.prospects.cache = None
+
     def dump(self) -> InventoryDump:
         """Return the inventory's content for a snapshot, without copying the content."""
         return InventoryDump(
@@ -249,8 +256,11 @@ class Inventory:
         placed = self._placed_digest.compute(self.placed.get)
         return nodes, placed, self.pods.digest(), *self.prospects.digest()
 
-    def _ensure_usage(self, cluster: str) -> NodeUsageTable:
-        usage = self.usage.get(cluster)
-        if usage is None:
-            usage = self.usage[cluster] = NodeUsageTable(cluster, self._registry)
-        return usage
+
+def _ensure_usage(
+    tables: dict[str, NodeUsageTable], registry: NodeNumberRegistry, cluster: str
+) -> NodeUsageTable:
+    usage = tables.get(cluster)
+    if usage is None:
+        usage = tables[cluster] = NodeUsageTable(cluster, registry)
+    return usage

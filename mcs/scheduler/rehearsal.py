@@ -65,7 +65,7 @@ class PolicyRehearsal(Listener):
             state.policy = real
             # The trial run of the alternative policy has added its bookings to the capacity
             # caches. Clear the caches, so that those bookings do not affect real decisions.
-            state.inventory.cache = state.inventory.prospects.cache = None
+            state.inventory.drop_caches()
         return {event.uid: event.target for event in events if isinstance(event, PodPlaced)}
 
     def summarize_differences(self) -> str:

@@ -206,7 +206,7 @@ class Scheduler:
             self._busy_sender.end_term()
             # Break the reference cycle between the inventory and its cache. After `gc.freeze()`,
             # the garbage collector would never free them.
-            self.state.inventory.cache = None
+            self.state.inventory.drop_caches()
             await self._streams.close()
 
     async def step(self) -> None:
