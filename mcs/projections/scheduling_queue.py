@@ -52,7 +52,7 @@ class SchedulingQueue:
         self._proxies = proxies
         self._queued: dict[str, tuple[EquivalenceClass, QueueOrder, WaitingReasons | None]] = {}
         self._group_by_uid: dict[str, tuple[GroupKey, int]] = {}
-        # A heap with the expiry time and proxy UID of each back-off.
+        # A heap with the next expiry time and the UID of each proxy that is backed off.
         self._backoffs: list[tuple[int, str]] = []
 
     @property
@@ -82,8 +82,10 @@ class SchedulingQueue:
         """
         self.now_ms = elapsed_ms
         while self._backoffs and self._backoffs[0][0] <= elapsed_ms:
-            _, uid = heapq.heappop(self._backoffs)
-            self._requeue(uid, self._proxies.get(uid))
+            _, uid = entry = heapq.heappop(self._backoffs)
+            # Every update of a proxy adds an entry, and only the last of equal entries is needed.
+            if self._backoffs[:1] != [entry]:
+                self._requeue(uid, self._proxies.get(uid))
 
     def update(self, uid: str) -> None:
         """Update the indexes after a proxy was added, changed or removed."""
@@ -104,10 +106,8 @@ class SchedulingQueue:
             if not pods.orders:
                 self.classes[pods.key] = pods
                 self.namespaces[proxy.source, proxy.namespace] += 1
-            for cluster, *_ in pods.key.blocked:
-                backoff = proxy.backoff[cluster]
-                if backoff.until_ms > self.now_ms and not backoff.is_permanent:
-                    heapq.heappush(self._backoffs, (backoff.until_ms, uid))
+            if pods.key.blocked:
+                self._schedule_next_expiry(proxy)
             # A pod that has changed its class needs a new deferral, which names the new class.
             is_deferred = proxy.deferred is not None and proxy.deferred_class == pods.id
             reasons = pods.add(proxy.queue_sort_key, proxy.waiting_reasons if is_deferred else None)
@@ -116,6 +116,12 @@ class SchedulingQueue:
                 # which saves memory when many pods wait.
                 proxy.deferred = reasons.reasons
             self._queued[uid] = (pods, proxy.queue_sort_key, reasons)
+
+    def _schedule_next_expiry(self, proxy: Proxy) -> None:
+        # Each expiry requeues the proxy, which then schedules the following expiry.
+        ends = (each.until_ms for each in proxy.backoff.values() if not each.is_permanent)
+        if next_ms := min((end for end in ends if end > self.now_ms), default=0):
+            heapq.heappush(self._backoffs, (next_ms, proxy.uid))
 
     def _remove_class(self, pods: EquivalenceClass) -> None:
         namespace = pods.key.source, pods.key.namespace

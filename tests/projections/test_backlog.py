@@ -145,3 +145,16 @@ def test_the_back_off_of_a_cluster_doubles_up_to_a_maximum():
     backlog.queue.advance_time(50)
     (line,) = backlog.queue.classes
     assert line.blocked == ()
+
+
+def test_the_work_for_expired_backoffs_does_not_double_with_each_cluster():
+    backlog, count = ProxyTable(Ledger()), 12
+    backlog.observe("c1", proxy(), 1)
+    for number in range(1, count + 1):
+        backlog.back_off_from_cluster("u1", f"c{number}", "failed", number, count)
+
+    for now_ms in range(1, count + 1):
+        backlog.queue.advance_time(now_ms)
+        assert len(backlog.queue.get_equivalence_class("u1").key.blocked) == count - now_ms
+
+    assert backlog.queue.changes.count <= 3 * count
