@@ -135,6 +135,9 @@ class ChangeTracker:
                 stale.update(lot.by_group.get(proxy.group_key, ()))
             if (pods := state.backlog.queue.get_equivalence_class(uid)) is not None:
                 lot.awake.add(pods)
+                # The pod can be the new head of its class, whose refusal then has the wrong rank.
+                if pods in lot.refusals:
+                    stale.add(lot.refusals[pods])
         for refusal in stale:
             lot.remove(refusal)
         lot.awake = {pods for pods in lot.awake if pods.orders}
