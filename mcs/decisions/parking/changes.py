@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.node_columns import CapacityColumns
 from mcs.decisions.capacity.shapes import PassFlags
 from mcs.decisions.constraints.constraint import Hint
@@ -39,14 +40,14 @@ class ChangeTracker:
 
     Attributes:
         rows: The real nodes that have changed since a cycle last reached the end of the queue.
-        placed: The pods that the last cycle has placed, with their earlier number of attempts.
+        placed: The node of each placement that the last cycle has decided, by placement ID.
         quiet_version: The version of the state and of the reviews, if the last cycle had no result.
     """
 
     def __init__(self) -> None:
         self.lot = ParkingLot(0)
         self.rows: set[int] = set()
-        self.placed: dict[str, int] = {}
+        self.placed: dict[str, NodeChoice] = {}
         self.quiet_version: object = None
         self._settings: object = None
         self._seen_pods = self._seen_rows = self._seen_new_rows = -1
@@ -67,6 +68,7 @@ class ChangeTracker:
             self._has_victims.clear()
         else:
             self._follow_pods(state, set(uids))
+            self._follow_placements(state)
             self._follow_hints(evaluator)
             self._follow_real_nodes(evaluator)
             if growth is not None:
@@ -117,12 +119,12 @@ class ChangeTracker:
         return hints, rows
 
     def _is_lot_valid(self, evaluator: Evaluator) -> bool:
-        proxies = evaluator.state.backlog.proxies
+        state = evaluator.state
         # The refusals rely on the placements of their cycle, which might not have been stored.
-        if any(
-            uid in proxies and proxies[uid].attempts == count for uid, count in self.placed.items()
-        ):
-            return False
+        for id, choice in self.placed.items():
+            stored = state.ledger.placements.get(id)
+            if stored is None or (stored.target, stored.node) != choice:
+                return False
         is_bloated = self.lot.table.has_many_unused_profiles
         return not is_bloated and self._settings == _describe_settings(evaluator)
 
@@ -144,6 +146,13 @@ class ChangeTracker:
         # A group is evaluated as a whole, so its classes wake together.
         for pods in [each for each in lot.awake if each.key.group]:
             self.wake(lot.by_group.get(state.backlog.proxies[pods.orders[0][2]].group_key, ()))
+
+    def _follow_placements(self, state: State) -> None:
+        """Wake the pods at a limit if a placement has ended or shrunk before a cycle counted it."""
+        for id in self.placed:
+            placement, charged = state.ledger.placements[id], state.inventory.placed.get(id)
+            if charged is None or not placement.live or charged.requests != placement.requests:
+                self.wake(self.lot.by_hint.get(watch_limit(placement.source, placement.target), ()))
 
     def _follow_hints(self, evaluator: Evaluator) -> None:
         lot = self.lot

@@ -13,6 +13,7 @@ from typing import Final
 
 import numpy as np
 
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.constraints.constraint import Hint
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.groups.gang_scheduling import GangOutcome
@@ -20,6 +21,7 @@ from mcs.decisions.parking.changes import ChangeTracker
 from mcs.decisions.parking.refusal import Refusal
 from mcs.decisions.queue.active_queue import ActiveQueue
 from mcs.decisions.queue.order import Rank
+from mcs.names import format_placement_id
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.groups import GroupKey
 from mcs.projections.node_usage import Rows
@@ -73,9 +75,9 @@ class Wakeups:
             for pods in self._tracker.wake(self.lot.by_hint.get(hint, ())):
                 self._queue.add(pods)
 
-    def note_placed(self, proxy: Proxy) -> None:
+    def note_placed(self, proxy: Proxy, choice: NodeChoice) -> None:
         """Record a placement, and wake the refusals that a constraint may now admit."""
-        self._tracker.placed[proxy.uid] = proxy.attempts
+        self._tracker.placed[format_placement_id(proxy.uid, proxy.attempts + 1)] = choice
         queue = self._evaluator.state.backlog.queue
         if self.lot.refusals and (pods := queue.get_equivalence_class(proxy.uid)):
             self.signal(self._evaluator.list_booking_hints(pods))

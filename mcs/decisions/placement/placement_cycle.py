@@ -201,8 +201,8 @@ class PlacementCycle:
         if (attempt := self._try_pod(turn)) is None:
             return False
         if attempt.places:
-            for uid in attempt.places:
-                wakeups.note_placed(proxies[uid])
+            for uid, choice in attempt.places.items():
+                wakeups.note_placed(proxies[uid], choice)
             self._preemption_work += self.placer.preemption.work - work
             return self._budget.bytes < self._end and self._preemption_work < MAX_PREEMPTION_WORK
         if attempt.refusal is not None:
