@@ -12,6 +12,7 @@ kube-scheduler, mcs then selects the exact victims on only some of those nodes.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import cached_property
 from itertools import chain
 from typing import Final, NamedTuple
 
@@ -130,6 +131,11 @@ class PreemptionPlanner:
         self._victims[NodeChoice(cluster, node)].pop()
         self._evaluator.unbook(shape, NodeChoice(cluster, node), is_joint=True)
 
+    @cached_property
+    def _node_count(self) -> int:
+        # The number of rows depends on the history of the cache, so `work` must not use it.
+        return sum(map(len, self._state.inventory.nodes.values()))
+
     def _accept(self, option: PreemptionOption) -> None:
         self._victims.setdefault(option.choice, []).append(option.victims)
 
@@ -149,7 +155,7 @@ class PreemptionPlanner:
         rows = rows[self._count_on_nodes(pods, rows) > 0]
         if not len(rows):
             rows = self._select_feasible(pods, clusters)
-            self.work += len(self._columns.nodes) // _ROWS_PER_UNIT_OF_WORK
+            self.work += self._node_count // _ROWS_PER_UNIT_OF_WORK
         if len(rows) > MAX_COMPARED_NODES:
             self.work += len(rows) // _ROWS_PER_UNIT_OF_WORK
             rows = self._sort_by_estimated_cost(pods, rows)[:_MAX_SHORTLISTED_NODES]
