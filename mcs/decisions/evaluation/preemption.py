@@ -113,6 +113,14 @@ class PreemptionPlanner:
         rows = self._select_feasible(variant, self._evaluator.filter.to_flags((cluster,)))
         return int(self._count_on_nodes(variant, rows).sum())
 
+    def count_nodes(self, shapes: Iterable[EquivalenceClass], cluster: str) -> int:
+        """Return on how many nodes of a cluster any of these pods fits after preemption."""
+        flags = self._evaluator.filter.to_flags((cluster,))
+        variants = (self._evaluator.adapt(each, cluster) for each in shapes)
+        return len(
+            {row for each in variants for row in self._select_feasible(each, flags).tolist()}
+        )
+
     def choose_cluster(self, shape: EquivalenceClass, clusters: Sequence[str]) -> str:
         """Return the cluster with the best preemption option, or "" if there is none."""
         option = self._find_option(shape, self._evaluator.filter.to_flags(clusters))

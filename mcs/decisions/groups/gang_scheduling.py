@@ -168,13 +168,15 @@ def book_members(
     if clusters is None:
         return None
     conflicts = Counter(pods.key.conflict for pods in classes)
-    # The preemption planner does not know which members conflict. At least rule out the clusters
-    # that would have too few nodes even if they were empty.
-    counts_nodes = isinstance(capacity, PreemptionPlanner) and not spread
 
     def is_allowed(pods: EquivalenceClass, cluster: str) -> bool:
-        if not (counts_nodes and pods.key.conflict):
+        if spread or not (pods.key.conflict and isinstance(capacity, PreemptionPlanner)):
             return True
+        # The preemption planner does not know which members conflict. At least rule out the
+        # clusters that have too few nodes.
+        if evaluator.features.whole_queue:
+            rivals = {each for each in classes if each.key.conflict == pods.key.conflict}
+            return capacity.count_nodes(rivals, cluster) >= conflicts[pods.key.conflict]
         constraints = evaluator.adapt(pods, cluster).constraints
         nodes = evaluator.scores.list_nodes_with_room({}, constraints, cluster)
         return len(nodes) >= conflicts[pods.key.conflict]
