@@ -120,9 +120,21 @@ class Placer:
         if not isinstance(outcome, GangOutcome):
             return outcome
         self.groups[key] = outcome
+        members = self._state.backlog.queue.groups[key]
         if outcome.places:
-            # Members beyond the size of the group are placed in the next cycle.
-            return Attempt(outcome.places if is_first else {})
+            # Members beyond the size of a gang follow in their own turns. In older logs, they
+            # follow in the next cycle.
+            has_followers = (
+                self._state.features.whole_queue
+                and len(members.waiting) > len(outcome.places)
+                and not members.is_inferred
+            )
+            if proxy.uid in outcome.places or not has_followers:
+                if has_followers:
+                    self._queue.enqueue_next_pod(turn)
+                return Attempt(outcome.places if is_first else {})
+            target = next(iter(outcome.places.values())).target
+            outcome = GangOutcome(group_cluster="" if members.may_span_clusters else target)
         pods, cluster = turn.pods, outcome.group_cluster
         variant = pin_follower(self._evaluator, pods, proxy, cluster)
         has_tried_nodes = self._evaluator.booking_count > bookings
@@ -142,8 +154,7 @@ class Placer:
         if not is_alone or (choice := self.choose(variant, proxy)) is None:
             return Attempt({}, refusal)
         attempt = self._place(turn, proxy, choice)
-        may_span = self._state.backlog.queue.groups[key].may_span_clusters
-        if attempt and attempt.places and not (cluster or may_span):
+        if attempt and attempt.places and not (cluster or members.may_span_clusters):
             self.groups[key] = GangOutcome(group_cluster=choice.target)
         return attempt
 
