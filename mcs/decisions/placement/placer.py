@@ -104,7 +104,7 @@ class Placer:
         return chain.from_iterable(map(self._evaluator.list_stages, list_search_stages(pods)))
 
     def _place(self, turn: Turn, proxy: Proxy, choice: NodeChoice) -> Attempt | None:
-        if self._shares.postponed and not self._shares.try_overtake([turn.pods]):
+        if self._shares.postponed and not self._shares.try_overtake([(turn.pods, choice)]):
             self.preemption.pop_victims(choice)
             return Attempt({}, must_yield=True)
         if not self._budget.try_add_decision(self._builder.build(proxy, turn.pods, choice)):
@@ -174,7 +174,7 @@ class Placer:
             for uid, choice in outcome.places.items()
             if (pods := state.backlog.queue.get_equivalence_class(uid))
         ]
-        if booked and not self._shares.try_overtake([pods for _, pods, _ in booked]):
+        if booked and not self._shares.try_overtake(each[1:] for each in booked):
             self._cancel(booked)
             return Attempt({}, must_yield=True)
         events = mark_gang_start(state, outcome, [self._builder.build(*each) for each in booked])

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from mcs.decisions.capacity.drained import add_pod_slot
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.placed_pods import add_pod_requests
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.queue.active_queue import ActiveQueue, Turn
@@ -64,7 +65,10 @@ class NamespaceShares:
         if pods.key.group or len(self.postponed) >= _MAX_POSTPONED_CLASSES:
             return False
         evaluator.reserved.honor_reservations_ahead_of(evaluator.state.backlog.proxies[turn.uid])
-        replicas = int(evaluator.count_placeable(evaluator.get_widest_stage(pods)).sum())
+        # Stages can narrow with each placement, so the room that they have now guarantees nothing.
+        if evaluator.get_widest_stage(pods) is not pods:
+            return False
+        replicas = int(evaluator.count_placeable(pods).sum())
         if not replicas:
             return False
         self.postponed.append(turn)
@@ -73,12 +77,12 @@ class NamespaceShares:
             self._room[name] = min(replicas * amount, self._room.get(name, MAX_AMOUNT))
         return True
 
-    def try_overtake(self, classes: Iterable[EquivalenceClass]) -> bool:
+    def try_overtake(self, places: Iterable[tuple[EquivalenceClass, NodeChoice]]) -> bool:
         """Count one pod of each class, and return whether all postponed pods still fit."""
         if not self.postponed:
             return True
-        for pods in classes:
-            add_pod_requests(self._demand, pods.requests)
+        for pods, choice in places:
+            add_pod_requests(self._demand, self._evaluator.adapt(pods, choice.target).requests)
         # On one node, other pods displace at most as many pods of a class as their requests are
         # worth in all resources together, plus one. The resource `pods` accounts for that one.
         percentages = (-(-100 * self._demand[name] // room) for name, room in self._room.items())
