@@ -33,6 +33,7 @@ from mcs.projections.equivalence import (
     VerdictsByCluster,
     round_up_deadline,
 )
+from mcs.projections.groups import GroupMembers
 from mcs.projections.node_usage import Rows
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
@@ -141,6 +142,7 @@ class ReservedCapacity:
         starting: The cluster and node of each holder that is placed, but not bound yet.
         honored: The reservations that the current pod must honor.
         is_unreserved: For each row of the capacity, whether its node has no honored reservation.
+        placed_gangs: The gangs that this cycle has placed, and that have further waiting members.
     """
 
     def __init__(
@@ -153,6 +155,7 @@ class ReservedCapacity:
         self.held: dict[str, HeldReservation] = {}
         self.starting: set[tuple[str, str]] = set()
         self.honored: list[NodesReserved] = []
+        self.placed_gangs: set[GroupMembers] = set()
         self.is_unreserved: PassFlags = np.ones(len(fleet.scores.columns.nodes), np.bool_)
         self._fleet = fleet
         self._state = state = fleet.state
@@ -293,7 +296,7 @@ class ReservedCapacity:
         members = self._state.backlog.queue.groups.get(proxy.group_key) if proxy.group else None
         if members is not None and members.waiting and not members.served:
             # A gang is placed as a whole, when its first member reaches the head of the queue.
-            order = members.waiting[0]
+            order = order if members in self.placed_gangs else members.waiting[0]
         elif members is None and proxy.deadline_s:
             # One tick covers the rounding of the clock, and another the creation of the delegate.
             starts_s = get_reservation_time_s(self._state) + 2 * get_tick_s(self._state)

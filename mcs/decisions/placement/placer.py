@@ -131,6 +131,7 @@ class Placer:
             )
             if proxy.uid in outcome.places or not has_followers:
                 if has_followers:
+                    self._evaluator.reserved.placed_gangs.add(members)
                     self._queue.enqueue_next_pod(turn)
                 return Attempt(outcome.places if is_first else {})
             target = next(iter(outcome.places.values())).target
