@@ -37,7 +37,7 @@ from mcs.projections.groups import GroupMembers
 from mcs.projections.node_usage import Rows
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.quantities import PODS
+from mcs.quantities import MAX_AMOUNT, PODS
 
 MAX_AVOIDED_NODES: Final = 64
 """The most nodes that a placement lists in `avoids`, which keeps the event and the pod small."""
@@ -201,9 +201,13 @@ class ReservedCapacity:
             self._scores.columns.clear_set_aside()
             return
         rows = np.concatenate([each.rows for each in self._honored])
-        self._scores.columns.set_aside(
-            rows, np.concatenate([each.amounts for each in self._honored], 1)
-        )
+        amounts = np.concatenate([each.amounts for each in self._honored], 1)
+        columns = self._scores.columns
+        columns.set_aside(rows, amounts)
+        # On a hugely overcommitted node, the subtraction can wrap around and so create room.
+        has_wrapped = columns.free[:, rows] > MAX_AMOUNT - amounts
+        if self._state.features.size_limits and has_wrapped.any():
+            columns.set_aside(rows, amounts * ~has_wrapped)
         self.is_unreserved[rows] = False
 
     def find_blocking(self, pods: EquivalenceClass, cluster: str) -> Iterator[NodesReserved]:
