@@ -186,7 +186,12 @@ class PreemptionPlanner:
             columns.place[rows],
             -columns.rank[rows],
         )
-        return rows[np.lexsort(keys[::-1])]
+        order = np.lexsort(keys[::-1])
+        # The pods with the lowest priority might not free enough. The node with the best worst case
+        # is therefore always compared too.
+        safest = int(keys[1][order].argmin())
+        order[0], order[1 : safest + 1] = order[safest], order[:safest].copy()
+        return rows[order]
 
     def _select_feasible(self, pods: EquivalenceClass, clusters: PassFlags) -> Rows:
         """Return the rows on which a pod fits once all lower-priority pods are gone.
