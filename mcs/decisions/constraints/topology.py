@@ -14,7 +14,8 @@ A preferred rule becomes a preferred node affinity for the domains with the fewe
 
 The result is a variant of the pod's equivalence class that skips clusters and has a node affinity.
 Scoring, preemption and scale-up therefore need no knowledge of these rules. For an inferred group,
-the rules choose the cluster of the whole group. Gangs are exempt, and the webhook warns about that.
+the rules choose the cluster of the whole group. Later members follow the group, and obey only their
+anti-affinity. Gangs are exempt (see `admission.topology_warnings`).
 """
 
 from __future__ import annotations
@@ -164,20 +165,24 @@ class TopologyConstraint(Constraint):
     def _apply_rules(self, pods: EquivalenceClass) -> Sequence[_AppliedRule]:
         """Return the rules of an equivalence class. The last rule is the first to be widened."""
         key, rules = pods.key, pods.constraints.topology
-        if not rules or key.problem or (key.group and not self._chooses_for_group(key)):
+        if not rules or key.problem or (key.group and not self._is_group_inferred(key)):
             return ()
-        cache_key = (key.source, key.namespace, key.shape, key.needs)
+        cache_key = (key.source, key.namespace, key.shape, key.needs, key.led)
         if cache_key not in self._applied:
-            applied = (self._apply_rule(pods, rule) for rule in rules[:MAX_TOPOLOGY_RULES])
+            applied = (
+                self._apply_rule(pods, rule)
+                for rule in rules[:MAX_TOPOLOGY_RULES]
+                if not key.led or rule.kind == "anti-affinity"
+            )
             self._applied[cache_key] = sorted(
                 (e for e in applied if e.rule.kind == "affinity" or not e.domains.is_too_fine),
                 key=_rank_rule,
             )
         return self._applied[cache_key]
 
-    def _chooses_for_group(self, pods: EquivalenceKey) -> bool:
-        """Return whether the pods belong to an inferred group that has no cluster yet."""
-        if pods.led or not self.state.features.topology_everywhere:
+    def _is_group_inferred(self, pods: EquivalenceKey) -> bool:
+        """Return whether the pods belong to an inferred group, and the schema applies rules."""
+        if not self.state.features.topology_everywhere:
             return False
         name, _, run = pods.group.rpartition("/")
         members = self.state.backlog.queue.groups.get((pods.source, pods.namespace, name, int(run)))
