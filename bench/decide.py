@@ -45,7 +45,7 @@ _CYCLES_PER_SECOND: Final = 10
 STAGES: Final = {
     "projections.state.State.digest": "digest",
     "kubernetes.": "manifests",
-    "decisions.pod_decisions.pod_placed": "manifests",
+    "decisions.placement.pod_decisions.build_pod_placed": "manifests",
     "decisions.cycle_frames": "framing",
     "decisions.cycle_budget": "framing",
     "decisions.": "choosing",

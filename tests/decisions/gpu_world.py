@@ -119,4 +119,5 @@ class GpuWorld(World):
         }
 
     def get_verdict(self, uid, cluster="c1"):
-        return self.state.backlog.proxies[uid].deferred[cluster]
+        backlog = self.state.backlog
+        return backlog.get_recorded_verdicts(backlog.proxies[uid])[cluster]

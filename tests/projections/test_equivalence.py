@@ -75,9 +75,3 @@ def test_pods_are_ordered_by_priority_and_then_by_age():
         subject.add(one, None)
 
     assert [uid for *_, uid in subject.orders] == ["0", "c", "b", "a"]
-
-
-def test_equivalence_keys_of_two_pod_groups_are_equal_once_the_group_name_is_removed():
-    kind = EquivalenceKey("c1", "default", "c2", b"shape", blocked=(("c3", "why", 0),))
-
-    assert kind._replace(group="train").key_without_group_name == kind

@@ -8,6 +8,7 @@ from mcs.errors import BadSnapshot
 from mcs.events.decisions import PlacementWithdrawn
 from mcs.projections import serialization
 from mcs.projections.backlog import ProxyTable
+from mcs.projections.changes import ChangeCounters
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import PlacementStage
@@ -22,6 +23,9 @@ SEEDS = range(25)
 
 def picture(value):
     """A value as comparable data, with the order of its dicts."""
+    if isinstance(value, ChangeCounters):
+        # These counters only invalidate the caches of one process, so a snapshot omits them.
+        return None
     if isinstance(value, dict):
         return [(picture(key), picture(entry)) for key, entry in value.items()]
     if isinstance(value, list | tuple | set):

@@ -115,6 +115,8 @@ def test_no_other_cluster_scales_up_or_is_retried_while_the_source_adds_a_node(w
     world.proxies("c1", proxy(cpu=5000, may_stay=True, ungated=True, awaits_node=True))
     world.capacity("c3", NodePoolObserved(name="big", nodes=0, limit=1, allocatable={"cpu": 9000}))
     world.tick(100)
+    # The pod has entered another equivalence class, which its deferral must name.
+    assert [type(each) for each in world.cycle()] == [PodDeferred]
     assert world.cycle() == ()
 
     world.proxies("c1", proxy(cpu=5000, may_stay=True, ungated=True))

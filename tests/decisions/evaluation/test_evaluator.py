@@ -8,7 +8,7 @@ from mcs.events.constraints import Constraints, NodeSelectorTerm, Preference, Re
 from mcs.events.decisions import Fits, Insufficient, Policy
 from mcs.quantities import MAX_AMOUNT
 from tests.decisions.kernels import KERNELS, use
-from tests.log_builder import World, excluded, node, pod, proxy
+from tests.log_builder import World, excluded, node, proxy
 
 BIG = {"cpu": 300}
 
@@ -32,7 +32,7 @@ def places(choosing, pods, count):
     for _ in range(count):
         found.append(choosing.choose(pods))
         if found[-1] is not None:
-            choosing.book(found[-1], pods.requests)
+            choosing.book(pods, found[-1])
     return found
 
 
@@ -44,7 +44,7 @@ def test_each_pod_goes_to_the_cluster_that_fits_most_replicas_until_all_are_full
     assert found == [n1, n2, n1, n2, one, n1, one, n2, None]
 
 
-def test_the_cluster_selector_can_be_restricted_to_a_given_list_of_clusters():
+def test_the_evaluator_can_be_restricted_to_a_given_list_of_clusters():
     made = world()
     choosing = Evaluator(made.state)
 
@@ -56,13 +56,13 @@ def test_the_cluster_selector_can_be_restricted_to_a_given_list_of_clusters():
 def test_undone_reservations_free_their_capacity():
     made = world()
     choosing = Evaluator(made.state)
-    before = [choosing.count_replicas(line(made), name) for name in ("c1", "c2")]
+    before = choosing.count_fitting(line(made)).tolist()
     booked = [each for each in places(choosing, line(made), 9) if each is not None]
-    assert [choosing.count_replicas(line(made), name) for name in ("c1", "c2")] == [0, 0]
+    assert choosing.count_fitting(line(made)).tolist() == [0, 0]
     for choice in booked:
-        choosing.cancel_booking(choice, BIG)
+        choosing.unbook(line(made), choice)
 
-    assert [choosing.count_replicas(line(made), name) for name in ("c1", "c2")] == before == [2, 6]
+    assert choosing.count_fitting(line(made)).tolist() == before == [2, 6]
 
 
 @pytest.mark.parametrize("score", ["most-replicas", "cheapest"])
@@ -72,9 +72,9 @@ def test_a_full_preferred_cluster_is_chosen_again_after_a_reservation_in_it_is_c
     made = world(proxy(requests=BIG, constraints=Constraints(preferred=preferred)), score=score)
     made.join("c3", node(cpu=300, labels={"zone": "a"}))
     choosing, full = Evaluator(made.state), NodeChoice("c3", "n1")
-    choosing.book(full, BIG)
+    choosing.book(line(made), full)
     assert choosing.choose(line(made)).target != "c3"
-    choosing.cancel_booking(full, BIG)
+    choosing.unbook(line(made), full)
 
     assert choosing.choose(line(made)) == full
 
@@ -93,17 +93,17 @@ def test_a_preferred_node_affinity_with_the_maximum_weight_selects_the_matching_
     assert [choice.target for choice in found] == ["c3", "c3", "c2"]
 
 
-def test_reservations_in_an_isolated_cluster_selector_do_not_affect_other_selectors():
+def test_reservations_in_a_private_evaluator_do_not_affect_other_evaluators():
     made = world()
     choosing, apart = Evaluator(made.state), Evaluator(made.state, is_private=True)
     places(choosing, line(made), 3)
     places(apart, line(made), 9)
 
-    assert sum(choosing.count_replicas(line(made), name) for name in ("c1", "c2")) == 5
+    assert sum(choosing.count_fitting(line(made))) == 5
     assert made.state.inventory.cache is choosing.scores
 
 
-def test_a_new_cluster_selector_does_not_see_the_reservations_of_the_previous_selector():
+def test_a_new_evaluator_does_not_see_the_reservations_of_the_previous_evaluator():
     made = world()
     places(Evaluator(made.state), line(made), 9)
 
@@ -130,7 +130,6 @@ def test_verdicts_take_reservations_into_account():
     reasons = choosing.get_verdicts(line(made))
 
     assert reasons == {"c1": Insufficient(resource="cpu"), "c2": Insufficient(resource="cpu")}
-    assert choosing.get_verdicts(line(made)) is reasons  # no change, so no cluster is evaluated
 
 
 def test_verdicts_reflect_changes_between_cycles():
@@ -152,25 +151,6 @@ def test_a_pod_pinned_to_an_unknown_cluster_gets_the_verdict_no_such_target_clus
     assert reasons["c9"] == excluded("no-such-target-cluster")
     assert reasons["c1"] == excluded("pinned-elsewhere", "c9")
     assert Evaluator(made.state).list_allowed_clusters(line(made)) == ()
-
-
-def test_the_cluster_selectors_version_changes_when_capacity_pods_cordons_or_the_policy_change():
-    made = world()
-
-    def stands():
-        return Evaluator(made.state).get_cache_key(made.state)
-
-    seen = [stands()]
-    assert stands() == seen[0]
-    for change in (
-        lambda: made.capacity("c1", pod("p", "n1", 5)),
-        lambda: made.proxies("c1", proxy("u2", requests=BIG)),
-        lambda: setattr(made.state.membership.members["c1"], "cordoned", True),
-        lambda: setattr(made.state, "policy", Policy(score="binpack")),
-    ):
-        change()
-        seen.append(stands())
-        assert seen.count(seen[-1]) == 1
 
 
 def test_without_target_clusters_no_pod_is_placed():

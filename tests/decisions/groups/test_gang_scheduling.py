@@ -3,7 +3,6 @@
 import pytest
 
 from mcs.decisions.groups.gang_scheduling import place_group
-from mcs.decisions.placement import placement_cycle as placement
 from mcs.events.decisions import (
     GroupExceedsCycleBudget,
     GroupIncomplete,
@@ -76,7 +75,7 @@ def test_a_group_that_fits_nowhere_is_tried_again_when_something_changed(monkeyp
         tried.append(asked)
         return place_group(*asked)
 
-    monkeypatch.setattr(placement, "place_group", place)
+    monkeypatch.setattr("mcs.decisions.placement.placer.place_group", place)
     world = World()
     world.join("c1", node("n1"), node("n2"))
     world.proxies("c1", *[member(n, cpu=cpu) for n, cpu in enumerate((900, 600, 500))])
@@ -149,7 +148,7 @@ def test_a_pod_group_that_would_exceed_the_size_limit_of_a_cycle_is_placed_in_a_
 
 
 def test_the_per_cycle_size_limit_for_single_pods_does_not_apply_to_pod_groups(monkeypatch):
-    monkeypatch.setattr("mcs.decisions.placement.placement_cycle.PLACING_BYTES", 500)
+    monkeypatch.setattr("mcs.decisions.placement.shares.PLACING_BYTES", 500)
     world = two_clusters(first=9000, second=9000)
     world.proxies("c1", *[proxy(f"a{number}") for number in range(5)])
     world.proxies("c1", *[member(number, size=8) for number in range(8)])

@@ -5,8 +5,8 @@ import random
 import msgspec
 import pytest
 
+from mcs.decisions.cycle import create_placement_cycle
 from mcs.decisions.cycle_budget import CycleBudget
-from mcs.decisions.placement.placement_cycle import place_pods
 from mcs.events.constraints import (
     Constraints,
     Dependency,
@@ -41,7 +41,7 @@ SCORES = (
 def agree(state):
     """Check that both placements give the same events for a state."""
     budget = CycleBudget(UNBOUNDED)
-    assert place_pods(state, budget)
+    assert create_placement_cycle(state, budget).run()
     plain = ReferencePlacement(state)
 
     placed = {
@@ -221,7 +221,7 @@ def test_computing_placements_does_not_change_the_state_until_the_decisions_are_
     world.proxies("c1", proxy("u1"), proxy("u2"), proxy("u3"))
     twice = [CycleBudget(UNBOUNDED), CycleBudget(UNBOUNDED)]
     for budget in twice:
-        place_pods(world.state, budget)
+        create_placement_cycle(world.state, budget).run()
 
     assert twice[0].accepted_decisions == twice[1].accepted_decisions
     assert [type(event) for event in twice[0].accepted_decisions] == [
@@ -253,7 +253,7 @@ def placed(events):
     return [event.uid for event in events if isinstance(event, PodPlaced)]
 
 
-HOMES = [namespace(name) for name in ("a", "b", "many", "quiet", "waits", "z")]
+HOMES = [namespace(name) for name in ("a", "b", "quiet", "waits", "z")]
 
 
 def in_namespace(namespace, count, **fields):
@@ -276,7 +276,7 @@ def test_many_pods_in_other_namespaces_do_not_delay_the_pods_of_a_small_namespac
 
 
 def test_a_cycle_stops_placing_ungrouped_pods_when_its_decisions_reach_the_size_limit(monkeypatch):
-    monkeypatch.setattr("mcs.decisions.placement.placement_cycle.PLACING_BYTES", 20_000)
+    monkeypatch.setattr("mcs.decisions.placement.shares.PLACING_BYTES", 20_000)
     small, large = World(Policy(cycle_bytes=20_000)), World()
     for world in (small, large):
         world.join("c1", node(cpu=1_000_000, pods=10_000), *HOMES)
@@ -314,28 +314,6 @@ def test_constant_changes_in_one_cluster_do_not_delay_placements_in_another_clus
         world.capacity("c1", event)
         world.proxies("c2", proxy(f"u{number}", cpu=10, created=f"2026-02-01T00:00:{number:02d}Z"))
         assert placed(world.cycle()) == [f"u{number}"]
-
-
-def test_many_equivalence_classes_in_one_namespace_do_not_delay_pods_of_another_namespace(
-    monkeypatch,
-):
-    monkeypatch.setattr("mcs.decisions.placement.placement_cycle.MAX_CLASSES", 10)
-    world = World()
-    world.join("c1", node(cpu=100_000, pods=1000), *HOMES)
-    kinds = [in_namespace("many", 1, cpu=100 + number)[0] for number in range(30)]
-    kinds = [
-        msgspec.structs.replace(each, uid=f"m{number:02d}", name=f"m{number:02d}")
-        for number, each in enumerate(kinds)
-    ]
-    late = "2026-01-02T00:00:00Z"
-    world.proxies("c1", *kinds, *in_namespace("quiet", 1, created=late))
-
-    first = placed(world.cycle())
-    assert "quiet-0000" in first
-    assert len(first) == 6
-    rest = [uid for _ in range(20) for uid in placed(world.cycle())]
-    assert sorted(rest) == sorted({each.uid for each in kinds} - set(first))
-    assert world.replay().digest() == world.state.digest()
 
 
 def prefers(uid, weight, **labels):

@@ -6,7 +6,6 @@ import msgspec
 import pytest
 
 from mcs.decisions.evaluation import reserved
-from mcs.decisions.placement import placement_cycle as placement
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import NodesReserved, PodDeferred
 from mcs.events.frames import FRAME_BYTES
@@ -15,6 +14,7 @@ from mcs.events.observations import NodeGone, PodObserved
 from mcs.quantities import MAX_AMOUNT
 from tests.decisions.gpu_world import GPU, RESERVE_AFTER_S, GpuWorld, gpu_node
 from tests.log_builder import node, proxy
+from tests.support.cycles import SCHEMA_WITH_ROTATION, activate_schema
 from tests.support.observed_objects import rule
 
 
@@ -166,7 +166,11 @@ def create_or_change_pods(world, chance, step):
 )
 def test_arbitrary_changes_lead_to_reproducible_decisions_that_come_to_an_end(seed, monkeypatch):
     chance, world, has_reserved = random.Random(seed), GpuWorld(3, 2, 1), False
-    monkeypatch.setattr(placement, "MAX_CLASSES", 512 if seed % 5 else 8)
+    if seed % 5 == 0:
+        activate_schema(world, SCHEMA_WITH_ROTATION)
+        monkeypatch.setattr("mcs.decisions.older_rules.rotating_cycle.MAX_CLASSES", 8)
+    elif seed % 5 == 1:
+        monkeypatch.setattr("mcs.decisions.queue.reviews.VERDICTS_PER_S", 1)
     for step in range(30):
         create_or_change_pods(world, chance, step)
         change_cluster(world, chance)

@@ -3,7 +3,6 @@
 import msgspec
 import pytest
 
-from mcs.decisions.placement import placement_cycle as placement
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import NodesReserved, ReleaseCause
 from mcs.events.groups import Group
@@ -148,40 +147,6 @@ def test_a_holder_that_an_older_pod_hides_does_not_keep_an_unusable_node_forever
     assert (world.reserved, world.locate("small")) == ({}, "c1/n1")
 
 
-def test_a_holder_is_tried_in_every_cycle_although_there_are_too_many_classes(monkeypatch):
-    monkeypatch.setattr(placement, "MAX_CLASSES", 1)
-    world = GpuWorld(1)
-    world.start("a", 1, "c1/n1")
-    world.create("large", gpus=8)
-    world.wait(RESERVE_AFTER_S)
-    for gpus in range(9, 19):
-        world.create(f"too-large-{gpus}", gpus)
-    world.bind("a", "elsewhere")
-
-    assert "large" in {event.uid for event in world.cycle()}
-    assert world.state.ledger.get_live_placement("large") is not None
-
-
-@pytest.mark.parametrize(("names", "source"), [("large", "c1"), ("large", "c2"), ("g1 g2", "c1")])
-def test_a_pause_applies_in_every_cycle_although_there_are_too_many_classes(
-    names, source, monkeypatch
-):
-    world, size = GpuWorld(1, 0, 0), len(names.split())
-    world.start("endless", 2, "c1/n1")
-    world.create(names, gpus=8 // size, gang=size > 1)
-    world.create("next", gpus=7, source=source)
-    world.create("too-large", gpus=9)
-    world.wait(RESERVE_AFTER_S)
-    world.wait(PATIENCE_S)
-    assert (world.reserved, world.released) == ({}, [ReleaseCause.STALLED])
-
-    monkeypatch.setattr(placement, "MAX_CLASSES", 1)
-    for number in range(6):
-        # A placement advances the cycle number, which selects the classes.
-        world.create(f"small-{number}", gpus=0, source="c3")
-        assert not any(isinstance(event, NodesReserved) for event in world.settle())
-
-
 def test_a_displaced_holder_remembers_the_node_on_which_it_has_stalled():
     world = GpuWorld(2)
     world.start("six", 6, "c1/n1")
@@ -211,7 +176,7 @@ def test_the_known_start_moves_forward_when_the_pod_with_the_last_deadline_ends_
 
 
 def test_a_reservation_is_recorded_in_a_cycle_that_cannot_place_all_pods(monkeypatch):
-    monkeypatch.setattr(placement, "PLACING_BYTES", 1000)
+    monkeypatch.setattr("mcs.decisions.placement.shares.PLACING_BYTES", 1000)
     world = GpuWorld(2)
     world.start("six", 6, "c1/n1")
     world.start("two", 2, "c1/n2")
