@@ -286,6 +286,18 @@ class ReferencePlacement:
             }
             resource = min(too_small, key=lambda name: (-too_small[name], name != GPU, name))
             return Insufficient(resource=resource, exceeds_nodes=True)
+        recorded = self.state.backlog.get_recorded_verdicts(proxy).get(member.name)
+        if isinstance(recorded, Insufficient):
+            # A verdict keeps its resource while at least half of the nodes lack that resource.
+            resource = recorded.resource
+            amount = (proxy.requests | {PODS: 1}).get(resource, 0)
+            free = (
+                nodes[name].allocatable.get(resource, 0)
+                - self.used_amount(member.name, nodes[name], resource)
+                for name in large
+            )
+            if 2 * sum(each < amount for each in free) >= len(large):
+                return Insufficient(resource=resource)
         limits = [
             count_replicas(proxy.requests, nodes[name], self.used(member.name, name))[1]
             for name in large

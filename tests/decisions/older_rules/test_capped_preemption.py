@@ -1,5 +1,6 @@
 """Before schema 12, the search for victims had limits and continued in the next cycle."""
 
+import msgspec
 import pytest
 
 from mcs.decisions.older_rules import capped_preemption
@@ -76,8 +77,9 @@ def test_a_cycle_that_moves_preempting_pods_can_be_recomputed_from_the_log(monke
     before = world.replay()
     assert [type(event) for event in world.cycle()] == [PlacementWithdrawn] * 2
 
-    *_, (_, subject, data, frame) = world.decisions
-    assert recompute_cycle(before, frame).messages == ((subject, data),)
+    *_, (*_, frame) = world.decisions
+    expected = msgspec.structs.replace(frame, schema=SCHEMA_WITH_ROTATION)
+    assert [*recompute_cycle(before, frame).frames] == [expected]
 
 
 def test_unschedulable_high_priority_pods_do_not_keep_a_stuck_pod_from_moving_to_another_cluster(

@@ -38,6 +38,11 @@ SCORES = (
 )
 
 
+@pytest.fixture(autouse=True)
+def review_all_classes_in_every_cycle(monkeypatch):
+    monkeypatch.setattr("mcs.decisions.queue.reviews.VERDICTS_PER_S", 1 << 40)
+
+
 def agree(state):
     """Check that both placements give the same events for a state."""
     budget = CycleBudget(UNBOUNDED)
@@ -54,9 +59,20 @@ def agree(state):
         for e in budget.accepted_decisions
         if isinstance(e, PodPlaced) and e.victims
     }
-    proxies = state.backlog.proxies
-    expected = {uid: why for uid, why in plain.reasons.items() if why != proxies[uid].deferred}
-    assert deferred == expected
+    assert deferred == list_expected_deferrals(state, plain.reasons)
+
+
+def list_expected_deferrals(state, reasons):
+    """Return the reasons of each new pod of a class, or else of its first pod if they changed."""
+    backlog, expected = state.backlog, {}
+    for pods in backlog.queue.classes.values():
+        waiting = [backlog.proxies[uid] for *_, uid in pods.orders if uid in reasons]
+        new = [each for each in waiting if each.deferred_class != pods.id]
+        changed = [
+            each for each in waiting[:1] if backlog.get_recorded_verdicts(each) != reasons[each.uid]
+        ]
+        expected |= {each.uid: reasons[waiting[0].uid] for each in new or changed}
+    return expected
 
 
 @pytest.mark.parametrize(("seed", "kernel"), seeds_with_kernels(range(30)))
