@@ -17,7 +17,7 @@ import numpy.typing as npt
 from mcs.decisions.capacity.node_fit import find_node_exclusion
 from mcs.decisions.policies.cheapest import DEAREST
 from mcs.errors import BadQuantity
-from mcs.events.constraints import HOSTNAME_LABEL, Constraints, NodeSelectorTerm, Taint
+from mcs.events.constraints import HOSTNAME_LABEL, Constraints, NodeSelectorTerm, Requirement, Taint
 from mcs.events.decisions import Excluded, Exclusion
 from mcs.events.node_pools import LabelChoices
 from mcs.projections.node_usage import Column, Rows
@@ -27,6 +27,9 @@ from mcs.quantities import CPU, parse
 _Key = tuple[bool, bool, tuple[Taint, ...], tuple[tuple[str, str], ...], LabelChoices | None]
 NO_NODE: Final = 0
 """The kind number of a row that has no node."""
+_MAX_CACHED_LABELS: Final = 256
+_MIN_KINDS_FOR_ARRAYS: Final = 16
+_UNMATCHED_AFFINITY: Final = Excluded(reason=Exclusion.NODE_AFFINITY)
 _NO_NODE: Final = Excluded(reason=Exclusion.NO_NODES)
 
 
@@ -39,7 +42,28 @@ class NodeKindRegistry:
     def __init__(self) -> None:
         self.examples: list[NodeState | None] = [None]
         self.prices: list[int] = [DEAREST]
+        self.has_label_choices = False
         self._numbers: dict[_Key, int] = {}
+        # For each label key, its distinct values, and the index of each kind's value among them.
+        self._labels: dict[str, tuple[dict[str | None, int], Rows]] = {}
+
+    def match(self, requirement: Requirement) -> npt.NDArray[np.bool_]:
+        """Return for each kind whether its labels satisfy a requirement."""
+        key = requirement.key
+        values, indexes = self._labels.get(key) or ({}, np.zeros(0, np.intp))
+        if len(indexes) < len(self.examples):
+            labels = (
+                each.labels.get(key) if each else None for each in self.examples[len(indexes) :]
+            )
+            indexes = np.append(indexes, [values.setdefault(each, len(values)) for each in labels])
+            if len(self._labels) >= _MAX_CACHED_LABELS:
+                self._labels.clear()
+            self._labels[key] = values, indexes
+        if requirement.operator == "In":
+            flags = [*map(set[str | None](requirement.values).__contains__, values)]
+        else:
+            flags = [requirement.holds({} if each is None else {key: each}) for each in values]
+        return np.array(flags, np.bool_)[indexes]
 
     def get_kind_number(self, node: NodeState | None) -> int:
         """Return the number shared by nodes with this node's labels, taints and status.
@@ -54,6 +78,7 @@ class NodeKindRegistry:
         if number is None:
             number = self._numbers[key] = len(self.examples)
             self.examples.append(node)
+            self.has_label_choices |= key[-1] is not None
             self.prices.append(_parse_price(node))
         return number
 
@@ -67,9 +92,19 @@ def _parse_price(node: NodeState) -> int:
 
 
 class NodeFilter:
-    """The check of which nodes satisfy a pod's node selector, affinity and tolerations."""
+    """The check of which nodes satisfy a pod's node selector, affinity and tolerations.
 
-    def __init__(self, constraints: Constraints, kinds: NodeKindRegistry) -> None:
+    `without_affinity` is the filter for the same constraints without their node affinity. With it,
+    a new affinity, such as the next zones of a spread constraint, is matched with arrays.
+    """
+
+    def __init__(
+        self,
+        constraints: Constraints,
+        kinds: NodeKindRegistry,
+        without_affinity: NodeFilter | None = None,
+    ) -> None:
+        self._without_affinity = without_affinity
         self._constraints = constraints
         self._kinds = kinds
         self._by_name = _refers_to_node_names(constraints)
@@ -97,6 +132,11 @@ class NodeFilter:
             return None
         self._evaluate_new_kinds(len(self._kinds.examples) - 1)
         return self._open
+
+    def list_exclusions(self) -> list[Excluded | None]:
+        """Return the result of `find_exclusion_for_node_kind` for every kind."""
+        self._evaluate_new_kinds(len(self._kinds.examples) - 1)
+        return self._reasons
 
     def has_passing_node(self, nodes: list[NodeState | None], node_kinds: Iterable[int]) -> bool:
         """Return whether the pod may run on any of the nodes, whose kinds are `node_kinds`."""
@@ -126,7 +166,17 @@ class NodeFilter:
     def _evaluate_new_kinds(self, kind: int) -> None:
         if kind < len(self._reasons):
             return
-        for example in self._kinds.examples[len(self._reasons) :]:
+        kinds, base = self._kinds, self._without_affinity
+        has_many = len(kinds.examples) - len(self._reasons) >= _MIN_KINDS_FOR_ARRAYS
+        if base is not None and has_many and not kinds.has_label_choices:
+            matches = np.zeros(len(kinds.examples), np.bool_)
+            for term in filter(_can_match, self._constraints.affinity or ()):
+                matches |= np.logical_and.reduce([*map(kinds.match, term.labels)])
+            self._reasons = [
+                reason or (None if is_match else _UNMATCHED_AFFINITY)
+                for reason, is_match in zip(base.list_exclusions(), matches.tolist(), strict=True)
+            ]
+        for example in kinds.examples[len(self._reasons) :]:
             self._reasons.append(
                 find_node_exclusion(self._constraints, example) if example else _NO_NODE
             )

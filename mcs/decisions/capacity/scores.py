@@ -195,7 +195,11 @@ class ClusterScores:
         rules = _encoder.encode(constraints)
         node_filter = self._node_filter.get(rules)
         if node_filter is None:
-            node_filter = self._node_filter[rules] = NodeFilter(constraints, self.columns.kinds)
+            plain = msgspec.structs.replace(constraints, affinity=None, preferred=())
+            base = self._get_node_filter(plain) if constraints.affinity else None
+            node_filter = self._node_filter[rules] = NodeFilter(
+                constraints, self.columns.kinds, base
+            )
         return node_filter
 
     def list_node_examples(self, constraints: Constraints, cluster: str) -> list[NodeState]:

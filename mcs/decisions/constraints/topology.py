@@ -304,8 +304,9 @@ def _list_spread_scopes(applied: _AppliedRule, allowed: frozenset[str]) -> list[
     ceiling = largest[rule.min_domains - 1] if 0 < rule.min_domains <= len(largest) else 0
     overlapping = _find_overlapping_clusters(applied)
     scopes = []
-    for minimum in sorted({min(counts.by_domain[value], ceiling) for value in eligible}):
-        values = {value for value in eligible if counts.by_domain[value] < minimum + rule.max_skew}
+    replicas = {value: counts.by_domain.get(value, 0) for value in eligible}
+    for minimum in sorted({min(count, ceiling) for count in set(replicas.values())}):
+        values = {value for value, count in replicas.items() if count < minimum + rule.max_skew}
         clusters = frozenset(name for name in allowed if domains.by_cluster[name] & values)
         requirement = None
         if any(domains.by_cluster[name] - values for name in clusters):

@@ -40,8 +40,8 @@ from mcs.decisions.queue.reviews import get_review_window
 from mcs.decisions.reservations.demand import Demand
 from mcs.decisions.reservations.planner import ReservationPlanner
 
-MAX_PREEMPTION_WORK: Final = 1000
-"""The `PreemptionPlanner.work` for placed pods after which a cycle ends, which is about 0.1 s."""
+MAX_WORK: Final = 1000
+"""The `Placer.work` for placed pods after which a cycle ends, which is about 0.1 s."""
 
 StopCondition = Callable[[Turn], bool]
 """A function that says whether a cycle should stop before a turn."""
@@ -61,7 +61,7 @@ class PlacementCycle:
         self.placed: dict[str, NodeChoice] = {}
         self._state = state = evaluator.state
         self._budget = budget
-        self._preemption_work = 0
+        self._work = 0
         self._reviews = get_review_window(state)
         self._reservations = ReservationPlanner(state, evaluator, self._reviews)
         self._queue = ActiveQueue(evaluator.queue)
@@ -197,14 +197,17 @@ class PlacementCycle:
             key = proxies[turn.uid].group_key
             if (outcome := wakeups.find_passed_outcome(key, turn.rank)) is not None:
                 self.placer.groups.setdefault(key, outcome)
-        work = self.placer.preemption.work
+        work_before = self.placer.work
         if (attempt := self._try_pod(turn)) is None:
             return False
         if attempt.places:
             for uid, choice in attempt.places.items():
                 wakeups.note_placed(proxies[uid], choice)
-            self._preemption_work += self.placer.preemption.work - work
-            return self._budget.bytes < self._end and self._preemption_work < MAX_PREEMPTION_WORK
+            # The work for refused pods must not count, because it depends on what was parked.
+            if work := self.placer.work - work_before:
+                self._work += work
+                self._shares.charge(pods, work * self._shares.total // MAX_WORK)
+            return self._budget.bytes < self._end and self._work < MAX_WORK
         if attempt.refusal is not None:
             self._park(attempt.refusal)
             self._reserve(attempt.refusal)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import chain
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.scale_up import may_scale_up
@@ -32,6 +32,8 @@ from mcs.events.decisions import GroupExceedsCycleBudget
 from mcs.projections.equivalence import EquivalenceClass, WaitingReasons
 from mcs.projections.groups import GroupKey
 from mcs.projections.proxy import Proxy
+
+_CLUSTERS_PER_UNIT_OF_WORK: Final = 5
 
 
 class Attempt(NamedTuple):
@@ -70,7 +72,13 @@ class Placer:
         self._state = evaluator.state
         self._evaluator = evaluator
         self._budget = budget
+        self._stage_work = 0
         self._builder = PlacementBuilder(evaluator, self.preemption)
+
+    @property
+    def work(self) -> int:
+        """The effort so far beyond that of ordinary pods, in units of about 0.1 ms."""
+        return self.preemption.work + self._stage_work
 
     def try_pod(self, turn: Turn) -> Attempt | None:
         """Place a pod or its group, or refuse the pod. Return None if the cycle is full."""
@@ -86,6 +94,9 @@ class Placer:
         """Choose a node by free capacity, preemption or scale-up, in the first stage that fits."""
         evaluator = self._evaluator
         for stage in self.list_stages(pods):
+            if stage.constraints is not pods.constraints:
+                # Each such stage is built anew for every pod, and has its own eligible nodes.
+                self._stage_work += len(evaluator.clusters) // _CLUSTERS_PER_UNIT_OF_WORK
             choice = evaluator.choose(stage) or self.preemption.choose(stage)
             # If the source's autoscaler is already adding a node, no other cluster may add one.
             may_grow = choice is None and not proxy.awaits_node and evaluator.prospective

@@ -481,7 +481,7 @@ def test_a_local_pod_is_deferred_at_once_when_a_reservation_begins_or_ends(monke
 
 
 def test_the_end_of_a_cycle_does_not_depend_on_the_rows_of_nodes_that_are_gone(monkeypatch):
-    monkeypatch.setattr("mcs.decisions.placement.placement_cycle.MAX_PREEMPTION_WORK", 2)
+    monkeypatch.setattr("mcs.decisions.placement.placement_cycle.MAX_WORK", 2)
     others = [node(f"other-{n}") for n in range(200)]
     fleet = Fleet(node(), pod("victim", "n1", 1000), *classes(), *others)
     fleet.capacity("t", *(NodeGone(name=each.name) for each in others))

@@ -17,7 +17,7 @@ def scale_limits_down(monkeypatch, seed):
     if seed % 4 == 1:
         monkeypatch.setattr(shares, "PLACING_BYTES", 1500)
         monkeypatch.setattr(deferrals, "MAX_VERDICTS", 12)
-        monkeypatch.setattr(placement_cycle, "MAX_PREEMPTION_WORK", 5)
+        monkeypatch.setattr(placement_cycle, "MAX_WORK", 5)
 
 
 @pytest.mark.parametrize(
