@@ -7,8 +7,11 @@ Each package imports only the packages in the rows above it:
     stand_in                     the program of stand-in pods, which imports nothing of mcs
     events                       events of the log, their encoding and subjects         pure
     kubernetes                   parsing and building of Kubernetes objects             pure
+    networking                   rules for aliases, stand-ins and NetworkPolicies       pure
+    admission                    the webhook's reviews, and the admission policies      pure
     projections                  the state, folded from events                          pure
-    decisions                    the decisions of the scheduler and the agents          pure
+    decisions                    the decisions of the scheduler                         pure
+    lifecycle                    the agents' next step for a proxy or a delegate        pure
     ports settings               protocols for external systems | process settings
     deployment                   manifests and NATS configuration for running mcs
     text                         formatting of amounts, tables and events
