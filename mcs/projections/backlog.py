@@ -234,7 +234,9 @@ class ProxyTable:
             proxy.deferred_class = sys.intern(class_id)
             if class_id:
                 self.class_reasons.record(class_id, WaitingReasons(reasons, group))
-            self.refresh_phase_and_indexes(uid)
+            self.class_reasons.assign(uid, proxy.deferred_class)
+            self.queue.update_reasons(proxy)
+            self._digest.mark_changed(uid)
 
     def stop_sharing(self) -> None:
         """Give each proxy its own reasons and constraints, as a scheduler before schema 12 does."""

@@ -38,6 +38,7 @@ class SchedulingQueue:
         now_ms: The current log time, against which back-offs expire.
         namespaces: The number of classes in each source and namespace that has waiting proxies.
         changes: The UIDs of the proxies that have changed, or whose placement has changed.
+        deferrals: The UIDs of the proxies that got a deferral, which is not listed in `changes`.
     """
 
     def __init__(self, proxies: Mapping[str, Proxy]) -> None:
@@ -49,6 +50,7 @@ class SchedulingQueue:
         self.now_ms = 0
         self.namespaces: Counter[tuple[str, str]] = Counter()
         self.changes: ChangeLog[str] = ChangeLog()
+        self.deferrals: ChangeLog[str] = ChangeLog()
         self._proxies = proxies
         self._queued: dict[str, tuple[EquivalenceClass, QueueOrder, WaitingReasons | None]] = {}
         self._group_by_uid: dict[str, tuple[GroupKey, int]] = {}
@@ -93,6 +95,14 @@ class SchedulingQueue:
         self._requeue(uid, proxy)
         self._regroup(uid, proxy)
 
+    def update_reasons(self, proxy: Proxy) -> None:
+        """Update the indexes after a deferral, which does not change where any pod fits."""
+        if (queued := self._queued.get(proxy.uid)) is not None:
+            pods, order, reasons = queued
+            pods.remove(order, reasons)
+            self._add_to_class(pods, proxy)
+            self.deferrals.add(proxy.uid)
+
     def _requeue(self, uid: str, proxy: Proxy | None) -> None:
         """Move a proxy to its current equivalence class, or dequeue it if it does not wait."""
         self.changes.add(uid)
@@ -108,14 +118,17 @@ class SchedulingQueue:
                 self.namespaces[proxy.source, proxy.namespace] += 1
             if pods.key.blocked:
                 self._schedule_next_expiry(proxy)
-            # A pod that has changed its class needs a new deferral, which names the new class.
-            is_deferred = proxy.deferred is not None and proxy.deferred_class == pods.id
-            reasons = pods.add(proxy.queue_sort_key, proxy.waiting_reasons if is_deferred else None)
-            if reasons is not None:
-                # Pods that wait for the same reasons share one object that holds those reasons,
-                # which saves memory when many pods wait.
-                proxy.deferred = reasons.reasons
-            self._queued[uid] = (pods, proxy.queue_sort_key, reasons)
+            self._add_to_class(pods, proxy)
+
+    def _add_to_class(self, pods: EquivalenceClass, proxy: Proxy) -> None:
+        # A pod that has changed its class needs a new deferral, which names the new class.
+        is_deferred = proxy.deferred is not None and proxy.deferred_class == pods.id
+        reasons = pods.add(proxy.queue_sort_key, proxy.waiting_reasons if is_deferred else None)
+        if reasons is not None:
+            # Pods that wait for the same reasons share one object that holds those reasons,
+            # which saves memory when many pods wait.
+            proxy.deferred = reasons.reasons
+        self._queued[proxy.uid] = (pods, proxy.queue_sort_key, reasons)
 
     def _schedule_next_expiry(self, proxy: Proxy) -> None:
         # Each expiry requeues the proxy, which then schedules the following expiry.

@@ -21,6 +21,7 @@ from mcs.decisions.queue.order import Rank
 from mcs.events.decisions import ReservedNode
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.nodes import NodeState
+from mcs.projections.scheduling_queue import SchedulingQueue
 from mcs.projections.state import State
 from mcs.quantities import Resources
 
@@ -50,7 +51,7 @@ class ChangeTracker:
         self.placed: dict[str, NodeChoice] = {}
         self.quiet_version: object = None
         self._settings: object = None
-        self._seen_pods = self._seen_rows = self._seen_new_rows = -1
+        self._seen_deferrals = self._seen_pods = self._seen_rows = self._seen_new_rows = -1
         self._overcommitments: dict[int, list[Resources]] = {}
         self._has_victims: dict[tuple[int, ...], PassFlags] = {}
         self._reservations: dict[str, _SeenReservation] = {}
@@ -68,12 +69,13 @@ class ChangeTracker:
             self._has_victims.clear()
         else:
             self._follow_pods(state, set(uids))
+            self._follow_deferrals(queue, set(uids))
             self._follow_placements(state)
             self._follow_hints(evaluator)
             self._follow_real_nodes(evaluator)
             if growth is not None:
                 self._follow_new_nodes(growth.scores.columns)
-        self.placed = {}
+        self.placed, self._seen_deferrals = {}, queue.deferrals.count
         self._seen_pods, self._seen_rows = queue.changes.count, columns.reported.count
         self._seen_new_rows = growth.scores.columns.reported.count if growth else -1
         self._overcommitments = columns.overcommitments
@@ -146,6 +148,18 @@ class ChangeTracker:
         # A group is evaluated as a whole, so its classes wake together.
         for pods in [each for each in lot.awake if each.key.group]:
             self.wake(lot.by_group.get(state.backlog.proxies[pods.orders[0][2]].group_key, ()))
+
+    def _follow_deferrals(self, queue: SchedulingQueue, changed: set[str]) -> None:
+        """Make the cycle check again whether the newly recorded reasons are still current."""
+        lot, uids = self.lot, queue.deferrals.list_since(self._seen_deferrals)
+        if uids == []:
+            return
+        self.quiet_version = None
+        # If a deferred pod has changed since, it may have left the class that it has updated.
+        is_known = uids is not None and changed.isdisjoint(uids)
+        classes = map(queue.get_equivalence_class, uids or ())
+        affected = lot.refusals.keys() & classes if is_known else lot.refusals
+        lot.unexplained.update(lot.refusals[pods] for pods in affected)
 
     def _follow_placements(self, state: State) -> None:
         """Wake the pods at a limit if a placement has ended or shrunk before a cycle counted it."""

@@ -5,6 +5,7 @@ import pytest
 
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, NodeKindRegistry
 from mcs.decisions.capacity.node_fit import find_node_exclusion
+from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement
 from tests.decisions.inventories import CLUSTERS, CONSTRAINTS, RandomInventory
 from tests.log_builder import excluded
 
@@ -70,3 +71,23 @@ def test_the_node_filter_rejects_an_array_row_that_holds_no_node():
     assert node_filter.find_exclusion(None, NO_NODE) == NO_NODES
     assert node_filter.compute_pass_flags([None], np.array([NO_NODE]), ALL).tolist() == [False]
     assert node_filter.compute_pass_flags([], np.zeros(0, np.int64), ALL).tolist() == []
+
+
+@pytest.mark.parametrize("operator", ["In", "NotIn", "Exists", "DoesNotExist", "Gt", "Unknown"])
+def test_an_affinity_that_is_matched_with_arrays_gives_the_same_exclusions(operator):
+    rack = Requirement(key="rack", operator=operator, values=("7", "30"))
+    other = Requirement(key="rack", operator="NotIn", values=("30",))
+    terms = (NodeSelectorTerm(), NodeSelectorTerm(labels=(rack, other)))
+    constraints, kinds = Constraints(affinity=terms), NodeKindRegistry()
+    node_filter = NodeFilter(constraints, kinds, NodeFilter(Constraints(), kinds))
+    expected, actual = [], []
+
+    for begin in (0, 40):
+        added = [each for each in nodes(2) if each][begin : begin + 40]
+        for number, each in enumerate(added[5:], begin):
+            each.labels = {**each.labels, "rack": str(number)}
+        numbers = [*map(kinds.get_kind_number, added)]
+        actual += map(node_filter.find_exclusion, added, numbers)
+        expected += (find_node_exclusion(constraints, each) for each in added)
+
+    assert actual == expected
