@@ -215,6 +215,9 @@ class PreemptionPlanner:
         ):
             fits &= columns.free[index, span] + usage.amounts[index, span] >= amount
         rows: Rows = span.start + np.flatnonzero(fits)
+        if len(rows) and evaluator.features.size_limits:
+            # If the victims' requests have overflowed, a booking could overflow into free room.
+            rows = rows[(usage.amounts[self._get_required(pods)[0], rows] >= 0).all(0)]
         return rows[clusters[columns.place[rows]]]
 
     def _count_on_nodes(self, pods: EquivalenceClass, rows: Rows) -> Column:

@@ -129,9 +129,9 @@ class RoomTable:
         free, is_unreserved = columns.free[:, rows], evaluator.reserved.is_unreserved[rows]
         rooms: dict[tuple[int, ...], Matrix] = {(): free}
         for each in filter(None, self.priorities):
-            rooms[each] = (
-                free + evaluator.running.get_preemptible(each).amounts[:, rows] * is_unreserved
-            )
+            freed = evaluator.running.get_preemptible(each).amounts[:, rows] * is_unreserved
+            # The sum can overflow, and a pod can always use the capacity that is already free.
+            rooms[each] = np.maximum(free + freed, free)
         # Most classes exceed even the largest amounts, so their profiles need no further work.
         largest = np.max([room.max(1, initial=0) for room in rooms.values()], 0)
         is_possible = np.ones(len(slots), np.bool_)

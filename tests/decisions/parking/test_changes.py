@@ -179,6 +179,26 @@ def test_a_pod_wakes_when_it_can_preempt_on_a_changed_node():
     assert fleet.place() == ["a"]
 
 
+def test_victims_whose_requests_overflow_do_not_hide_a_changed_node():
+    huge = (pod(f"huge-{n}", "n1", MAX_AMOUNT) for n in range(2))
+    fleet = Fleet(*FULL, *classes(), *huge)
+    fleet.park(urgent("a", 1001))
+
+    fleet.free()
+
+    # The node's usage has wrapped around to -2, which every scheduler must treat alike.
+    assert fleet.place() == ["a"]
+
+
+def test_a_preemption_does_not_overflow_into_room():
+    fleet = Fleet(node(), pod("huge", "n1", MAX_AMOUNT), pod("victim", "n1", 900), *classes())
+    fleet.park(proxy("b", cpu=5000))
+
+    fleet.proxies("s", urgent("a", 500))
+
+    assert "b" not in fleet.place()
+
+
 def test_a_cycle_that_ends_early_leaves_the_changed_nodes_to_the_next_cycle(monkeypatch):
     monkeypatch.setattr("mcs.decisions.placement.shares.PLACING_BYTES", 1)
     fleet = Fleet(*FULL)
