@@ -9,88 +9,29 @@ from msgspec.structs import replace
 from mcs.decisions.cycle import decide
 from mcs.decisions.placement.placer import Placer
 from mcs.events.constraints import Constraints, Dependency, TopologyRule
-from mcs.events.decisions import NodesReserved, PodPlaced, ReservedNode
 from mcs.events.groups import Group
-from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import (
-    DelegateGone,
-    End,
     NodeGone,
     ObjectObserved,
     OperatorAction,
     Phase,
     PodGone,
-    ProxyGone,
 )
 from mcs.projections import changes
-from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.quantities import MAX_AMOUNT
-from tests.log_builder import World, delegate, namespace, node, pod, proxy
-from tests.support.priorities import POLICY, classes, urgent
-
-PAIR = Group(name="pair", size=2)
-LIMIT = ObjectObserved(kind="TenancyPolicy", name="ALL", value='{"limits":{"cpu":1000}}')
-START_S, START = 1_700_000_000, "2023-11-14T22:13:20Z"
-FULL = node("n1"), pod("plain", "n1", 1000, 5000)
-
-
-class Fleet(World):
-    """The source `s` and the target `t`. Pods of equal priority are ordered by their UIDs."""
-
-    def __init__(self, *capacity, **policy):
-        super().__init__(replace(POLICY, **policy))
-        self.join("s", roles=("source",))
-        self.join("t", *capacity)
-        self.heartbeat("t", reservable_percent=100)
-
-    def place(self):
-        """Run a cycle, compare it with a restored scheduler's, and return the placed UIDs."""
-        expected = decide(deserialize_state(serialize_state(self.state))).events
-        assert self.cycle() == expected
-        return [each.uid for each in expected if isinstance(each, PodPlaced)]
-
-    def park(self, *proxies, source="s"):
-        """Submit pods, and run cycles until their own deferrals no longer wake them."""
-        self.proxies(source, *proxies)
-        assert [self.place() for _ in range(3)] == [[], [], []]
-
-    def start(self, observed):
-        """Submit a pod that fits."""
-        self.proxies("s", observed)
-        assert self.place() == [observed.uid]
-
-    def delete(self, uid):
-        self.proxies("s", ProxyGone(uid=uid, namespace="default", name=f"pod-{uid}"))
-
-    def finish(self, uid):
-        gone = DelegateGone(placement=f"{uid}.1", namespace="default", name="d", end=End.SUCCEEDED)
-        self.delegates("t", "s", gone)
-
-    def free(self, uid="plain"):
-        self.capacity("t", PodGone(uid=uid))
-
-    def reserve(self, uid, cpu=1000, **fields):
-        """Submit a pod, and record that it has reserved the node `n1`."""
-        self.proxies("s", proxy(uid, cpu=cpu))
-        nodes = (ReservedNode(cluster="t", name="n1", requests={"cpu": cpu, "pods": 1}),)
-        names = {"uid": uid, "source": "s", "namespace": "default", "name": f"pod-{uid}"}
-        fields = {"shortfall": 0, "review_at_s": START_S + 500} | fields
-        self._append([NodesReserved(nodes=nodes, **names, **fields)])
-
-
-def create_half_full_fleet(*capacity):
-    fleet = Fleet(node("n1"), reserve_after_s=30)
-    fleet.start(proxy("running", cpu=500))
-    fleet.capacity("t", namespace(), *capacity)
-    return fleet
-
-
-def pool(cpu):
-    return NodePoolObserved(name="pool", nodes=0, limit=1, allocatable={"cpu": cpu, "pods": 10})
-
-
-def on_disk(kind):
-    return Constraints(selector={"disk": kind})
+from tests.log_builder import delegate, namespace, node, pod, proxy
+from tests.support.parked_fleet import (
+    FULL,
+    LIMIT,
+    PAIR,
+    START,
+    START_S,
+    Fleet,
+    create_half_full_fleet,
+    on_disk,
+    pool,
+)
+from tests.support.priorities import classes, urgent
 
 
 @pytest.fixture
@@ -267,6 +208,27 @@ def test_the_last_member_wakes_the_other_classes_of_its_gang():
     fleet.park(proxy("a", cpu=500, group=PAIR))
 
     fleet.proxies("s", proxy("b", cpu=900), proxy("c", cpu=400, group=PAIR))
+
+    assert fleet.place() == ["a", "c"]
+
+
+def test_a_new_member_that_has_already_ended_wakes_its_gang():
+    fleet = Fleet(node())
+    fleet.park(proxy("a", group=PAIR))
+
+    fleet.proxies("s", proxy("b", group=PAIR, ended=True))
+
+    assert fleet.place() == ["a"]
+
+
+def test_a_gang_wakes_if_the_last_cycle_ended_between_its_members(monkeypatch):
+    monkeypatch.setattr("mcs.decisions.placement.shares.PLACING_BYTES", 1)
+    fleet = Fleet(*FULL, node("n2", cpu=200, labels={"disk": "ssd"}), node("n3", cpu=300))
+    first = proxy("a", group=PAIR, constraints=on_disk("ssd"))
+    fleet.proxies("s", first, proxy("c", cpu=800, group=PAIR))
+    fleet.start(proxy("b", cpu=300))
+
+    fleet.free()
 
     assert fleet.place() == ["a", "c"]
 
@@ -453,6 +415,18 @@ def test_the_end_of_a_reservation_wakes_the_pods_that_wait_for_the_same_limit():
     fleet.delete("a")
 
     assert fleet.place() == ["b"]
+
+
+def test_a_holder_that_is_placed_in_another_cluster_frees_its_limit_in_the_same_cycle():
+    limit = replace(LIMIT, value='{"limits":{"cpu":1500}}')
+    fleet = create_half_full_fleet(node("n2", cpu=600), limit)
+    fleet.join("u")
+    fleet.reserve("a")
+    fleet.park(proxy("b", cpu=600, pinned_to="t"))
+
+    fleet.capacity("u", node())
+
+    assert fleet.place() == ["a", "b"]
 
 
 def test_a_candidate_with_a_deadline_is_not_dismissed_from_a_reserved_node():
