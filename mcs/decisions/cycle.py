@@ -46,8 +46,11 @@ class CycleResult(NamedTuple):
     is_complete: bool
 
 
-def decide(state: State) -> CycleResult:
-    """Return all decisions that are due, up to the policy's size limit for one cycle."""
+def decide(state: State, *, defers: bool = True) -> CycleResult:
+    """Return all decisions that are due, up to the policy's size limit for one cycle.
+
+    Only simulations turn off `defers` (see `PlacementCycle`).
+    """
     budget = CycleBudget(state.policy, limits_decisions=state.features.size_limits)
     for name in sorted(state.membership.members):
         event = _decide_cluster(state, state.membership.members[name])
@@ -58,18 +61,20 @@ def decide(state: State) -> CycleResult:
         and update_delegates(state, budget)
         and record_local_bindings(state, budget)
         and release_finished_reservations(state, budget)
-        and create_placement_cycle(state, budget).run()
+        and create_placement_cycle(state, budget, defers=defers).run()
     )
     finished = finished and advance_compaction(state, budget)
     return CycleResult(budget.accepted_decisions, finished)
 
 
 def create_placement_cycle(
-    state: State, budget: CycleBudget, *, is_private: bool = False
+    state: State, budget: CycleBudget, *, is_private: bool = False, defers: bool = True
 ) -> PlacementCycle:
     """Create the placement cycle of the active schema. For `is_private`, see `Evaluator`."""
-    create = PlacementCycle if state.features.whole_queue else RotatingCycle
-    return create(Evaluator(state, is_private=is_private), budget)
+    evaluator = Evaluator(state, is_private=is_private)
+    if not state.features.whole_queue:
+        return RotatingCycle(evaluator, budget)
+    return PlacementCycle(evaluator, budget, defers=defers)
 
 
 def compute_cycle_decisions(state: State) -> tuple[Decision, ...]:

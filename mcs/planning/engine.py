@@ -13,12 +13,15 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import count
+from operator import attrgetter
 from typing import ClassVar, Final, Generic, TypeVar
 
 import msgspec
 
-from mcs.decisions.cycle import decide
+from mcs.decisions.cycle import create_placement_cycle, decide
+from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.evaluation.reserved import get_tick_s
+from mcs.decisions.placement.verdicts import compute_verdicts
 from mcs.events import subjects
 from mcs.events.decisions import (
     Decision,
@@ -123,8 +126,20 @@ def fold_simulated_observations(
         assert skip_reason is None, skip_reason
 
 
-def decide_until_stable(state: State) -> list[Decision]:
+def activate_current_schema(state: State) -> None:
+    """Upgrade a state that comes from the log of an older scheduler.
+
+    Older schedulers left some waiting pods to the next cycle, which followed within seconds. The
+    next simulated cycle can be hours away.
+    """
+    if state.schema < SCHEMA:
+        event = PolicyActivated(rules=RULES, schema=SCHEMA, version="", policy=state.policy)
+        fold_decision(state, event, state.decided.sequence + 1)
+
+
+def decide_until_stable(state: State, *, defers: bool = True) -> list[Decision]:
     """Run scheduling cycles until nothing is left to decide, and return the folded decisions."""
+    activate_current_schema(state)
     decisions: list[Decision] = []
     # A simulated cluster has no scheduler of its own, so it cannot start a group member that is
     # placed without a node. Only the agents that can hold a pod get such placements.
@@ -133,7 +148,7 @@ def decide_until_stable(state: State) -> list[Decision]:
             state.backlog.proxies[uid].can_be_held = False
     stop_gathering(state.backlog)
     while True:
-        events, complete = decide(state)
+        events, complete = decide(state, defers=defers)
         state.cycle += 1
         fold_decisions(state, events, state.decided.sequence + 1)
         decisions += events
@@ -186,6 +201,7 @@ class SimulationEngine(ABC, Generic[Time]):
     def __init__(
         self, state: State, target_scheduler: TargetScheduler = TargetScheduler.DEFAULT
     ) -> None:
+        activate_current_schema(state)
         self.state = state
         self._target_model = (
             None
@@ -212,7 +228,8 @@ class SimulationEngine(ABC, Generic[Time]):
 
     def run_scheduler(self) -> Sequence[Decision]:
         """Run the scheduler on the current state, and return the folded decisions."""
-        return decide_until_stable(self.state)
+        # Only the final reasons for waiting are reported, and `compute_waiting_reasons` finds them.
+        return decide_until_stable(self.state, defers=False)
 
     def keeps_booked_node(self, event: PodPlaced) -> bool:
         """Return whether a pod starts on its booked node, whatever the target would choose."""
@@ -342,13 +359,23 @@ class SimulationEngine(ABC, Generic[Time]):
         frame = ObservationFrame(cluster=placement.target, channel=channel, events=(gone,))
         OBSERVATION_FOLDS[DelegateGone](self.state, frame, 0, gone)
 
-    def get_waiting_reasons(self, uids: Iterable[str]) -> dict[str, Mapping[str, Verdict]]:
-        """Return the scheduler's verdicts, by cluster, for each of these pods that is waiting."""
-        proxies = self.state.backlog.proxies
+    def compute_waiting_reasons(self, uids: Iterable[str]) -> dict[str, Mapping[str, Verdict]]:
+        """Return the current verdicts, by cluster, for each of these pods that is waiting."""
+        state = self.state
+        cycle = create_placement_cycle(state, CycleBudget(state.policy), is_private=True)
+        cycle.take_turns()
+        reasons: dict[str, Mapping[str, Verdict]] = {}
+        for refusal in sorted(cycle.list_refusals(), key=attrgetter("rank")):
+            if refusal.group_reasons is None:
+                verdicts = compute_verdicts(cycle.evaluator, refusal)
+                verdicts = cycle.evaluator.reserved.mark_verdicts(refusal.pods, verdicts)
+            else:
+                verdicts = refusal.group_reasons.reasons
+            reasons |= {uid: verdicts for *_, uid in refusal.pods.orders if uid not in cycle.placed}
         return {
-            uid: self.state.backlog.get_recorded_verdicts(proxies[uid])
+            uid: reasons.get(uid, {})
             for uid in uids
-            if uid in proxies and uid not in self.running
+            if uid in state.backlog.proxies and uid not in self.running
         }
 
     def _bind(self, decisions: Sequence[Decision]) -> dict[str, PodPlaced | None]:

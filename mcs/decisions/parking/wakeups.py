@@ -34,10 +34,11 @@ _CELLS_PER_EVALUATION: Final = 20_000
 class Wakeups:
     """The connection between the parking lot and the active queue during one cycle."""
 
-    def __init__(self, evaluator: Evaluator, queue: ActiveQueue) -> None:
+    def __init__(self, evaluator: Evaluator, queue: ActiveQueue, *, defers: bool) -> None:
         self._evaluator = evaluator
         self._queue = queue
-        self._tracker = evaluator.scores.get_cache(ChangeTracker)
+        # A cycle that defers pods cannot use refusals that lack their `source_signal`.
+        self._tracker = evaluator.scores.get_cache(ChangeTracker, defers)
         self._tracker.catch_up(evaluator)
         self.lot = self._tracker.lot
         # The candidates, with the head of the queue at the end.

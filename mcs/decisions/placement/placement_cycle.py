@@ -43,6 +43,9 @@ from mcs.decisions.reservations.planner import ReservationPlanner
 MAX_WORK: Final = 1000
 """The `Placer.work` for placed pods after which a cycle ends, which is about 0.1 s."""
 
+MAX_UNPARKED_CLASSES: Final = 16
+"""A cycle without deferrals evaluates this many classes faster than it can park and wake them."""
+
 StopCondition = Callable[[Turn], bool]
 """A function that says whether a cycle should stop before a turn."""
 
@@ -50,18 +53,21 @@ StopCondition = Callable[[Turn], bool]
 class PlacementCycle:
     """The part of a scheduling cycle that places, defers and moves pods.
 
+    Without `defers`, the cycle records no reasons for waiting. No other decision depends on them.
+
     Attributes:
         placed: The node of each pod that the cycle has placed so far, by UID.
     """
 
     create_preemption_planner: ClassVar[type[PreemptionPlanner]] = PreemptionPlanner
 
-    def __init__(self, evaluator: Evaluator, budget: CycleBudget) -> None:
+    def __init__(self, evaluator: Evaluator, budget: CycleBudget, *, defers: bool = True) -> None:
         self.evaluator = evaluator
         self.placed: dict[str, NodeChoice] = {}
         self._state = state = evaluator.state
         self._budget = budget
         self._work = 0
+        self._defers = defers
         self._reviews = get_review_window(state)
         self._reservations = ReservationPlanner(state, evaluator, self._reviews)
         self._queue = ActiveQueue(evaluator.queue)
@@ -99,14 +105,20 @@ class PlacementCycle:
         wakeups.finish()
         return True
 
+    def list_refusals(self) -> list[Refusal]:
+        """Return the refusals that have reasons to report. Call `take_turns` first."""
+        return [each for each in self._wakeups.lot.refusals.values() if not each.is_silent]
+
     @cached_property
     def _wakeups(self) -> Wakeups:
-        return Wakeups(self.evaluator, self._queue)
+        return Wakeups(self.evaluator, self._queue, defers=self._defers)
 
     def _count_namespaces(self) -> int:
         return len(self._state.backlog.queue.namespaces)
 
     def _place_and_defer(self) -> bool:
+        if not self._defers:
+            return not self._state.backlog.queue.classes or self.place_and_reserve()
         wakeups, before = self._wakeups, self._budget.bytes
         if not self._state.backlog.queue.classes or wakeups.is_quiet(self._get_version()):
             return True
@@ -209,7 +221,8 @@ class PlacementCycle:
                 self._shares.charge(pods, work * self._shares.total // MAX_WORK)
             return self._budget.bytes < self._end and self._work < MAX_WORK
         if attempt.refusal is not None:
-            self._park(attempt.refusal)
+            if self._defers or len(self._state.backlog.queue.classes) > MAX_UNPARKED_CLASSES:
+                self._park(attempt.refusal)
             self._reserve(attempt.refusal)
         elif attempt.must_yield:
             self._queue.requeue(turn)
@@ -235,7 +248,7 @@ class PlacementCycle:
         if proxy.is_in_inferred_group:
             # The group depends on which clusters would be large enough if they were empty.
             refusal.hints.add(NODE_PROPERTIES)
-        if not refusal.is_silent:
+        if self._defers and not refusal.is_silent:
             set_source_signal(evaluator, refusal)
         self._wakeups.park(refusal)
 

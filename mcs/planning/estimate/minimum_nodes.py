@@ -241,7 +241,7 @@ def _can_place_all(
     clusters = [ClusterDefinition(name=name, nodes=tuple(nodes[name])) for name in nodes]
     state = create_empty_federation(clusters, create_simulation_policy(policy))
     submit_pods(state, pods)
-    decisions = decide_until_stable(state)
+    decisions = decide_until_stable(state, defers=False)
     return sum(isinstance(event, PodPlaced) for event in decisions) == len(pods)
 
 

@@ -25,7 +25,6 @@ from mcs.planning.engine import (
     SimulatedPodRun,
     SimulationEngine,
     create_empty_federation,
-    decide_until_stable,
     fold_simulated_observations,
     remove_policy_limits,
 )
@@ -154,10 +153,7 @@ class WorkloadSimulation(SimulationEngine[int]):
 
     def build_result(self) -> WorkloadResult:
         """Return the result of the finished simulation."""
-        # The reason why a pod waits was recorded when the pod arrived, and other pods were running
-        # then. Update the reasons, so that they show why the remaining pods can never start.
-        decide_until_stable(self.state)
-        waiting = self.get_waiting_reasons(self._arrived)
+        waiting = self.compute_waiting_reasons(self._arrived)
         return WorkloadResult(
             workload=self._workload,
             separate=self._separate,

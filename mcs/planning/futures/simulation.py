@@ -72,7 +72,6 @@ class _PlacementSimulation(SimulationEngine[float]):
         self.placed_at: dict[str, float] = {}
         self.work = self.work_until_placed = 0
         self._uids = uids
-        self._cycle_count = 0
 
     def is_finished(self) -> bool:
         """Return whether all requested pods are placed."""
@@ -86,7 +85,7 @@ class _PlacementSimulation(SimulationEngine[float]):
             self.work += _WORK_PER_CYCLE + len(state.backlog.queue.classes)
             budget = CycleBudget(state.policy)
             release_finished_reservations(state, budget)
-            is_complete = create_placement_cycle(state, budget).place_and_reserve()
+            is_complete = create_placement_cycle(state, budget, defers=False).place_and_reserve()
             events = budget.accepted_decisions
             fold_decisions(state, events, state.decided.sequence + 1)
             decisions += events
@@ -184,6 +183,7 @@ class FutureSimulation(_PlacementSimulation):
         self._requested_orders = sorted(proxies[uid].queue_sort_key for uid in uids)
         self._lowest_priority = min(proxies[uid].priority for uid in uids)
         self._may_starve = not self.state.policy.reserve_after_s
+        self._cycle_count = 0
         self._next_cycle_at = self._cycle_interval_s = 0.0
         self._is_cycle_queued = False
         for placement_id, proxy in copier.running.items():

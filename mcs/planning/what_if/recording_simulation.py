@@ -165,7 +165,7 @@ class _RecordingSimulation(SimulationEngine[int]):
                 )
                 for run in self.runs
             ],
-            waiting=self.get_waiting_reasons(recorded.pods),
+            waiting=self.compute_waiting_reasons(recorded.pods),
         )
 
     def get_duration(self, uid: str) -> int | None:
@@ -254,7 +254,6 @@ class _RecordingSimulation(SimulationEngine[int]):
             case OperatorCommanded() as command:
                 membership.apply_command(command)
             case PolicyActivated() as activated:
-                self.state.schema = activated.schema
                 self._activate_policy(activated.policy)
             case ClusterLost() | ClusterRecovered() as decision:
                 membership.apply_decision(decision)

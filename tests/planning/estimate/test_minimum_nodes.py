@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mcs.decisions.placement.placement_cycle import MAX_CLASSES
+from mcs.decisions.older_rules.rotating_cycle import MAX_CLASSES
 from mcs.errors import BadSettings
 from mcs.planning.estimate.minimum_nodes import (
     ClusterNode,

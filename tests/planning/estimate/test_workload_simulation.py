@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from mcs.decisions.placement.placement_cycle import MAX_CLASSES, PlacementOptions
+from mcs.decisions.older_rules.rotating_cycle import MAX_CLASSES, PlacementOptions
 from mcs.errors import BadSettings
 from mcs.events.decisions import Insufficient
 from mcs.planning.estimate.workload_simulation import simulate_workload
