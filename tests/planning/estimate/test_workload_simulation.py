@@ -4,7 +4,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from mcs.decisions.older_rules.rotating_cycle import MAX_CLASSES, PlacementOptions
+from mcs.decisions.cycle import decide
+from mcs.decisions.older_rules.rotating_cycle import MAX_CLASSES
 from mcs.errors import BadSettings
 from mcs.events.decisions import Insufficient
 from mcs.planning.estimate.workload_simulation import simulate_workload
@@ -187,8 +188,5 @@ def test_no_pod_waits_because_a_real_cycle_would_leave_out_its_class():
 def test_results_do_not_depend_on_whether_each_cycle_updates_the_reasons(simulated):
     fast = simulate_workload(simulated, "auto", reserve_after_s=3)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(
-            "mcs.planning.estimate.workload_simulation.WORKLOAD_PLACEMENT",
-            PlacementOptions(MAX_CLASSES, updates_reasons=True),
-        )
+        patch.setattr("mcs.planning.engine.decide", lambda state, **_: decide(state))
         assert simulate_workload(simulated, "auto", reserve_after_s=3) == fast
