@@ -166,7 +166,7 @@ class CapacityColumns:
             return
         rows, indexes = np.unique(rows, return_inverse=True)
         difference = np.zeros((len(self.free), len(rows)), np.int64)
-        np.add.at(difference, (slice(None), indexes), amounts)
+        np.add.at(difference.T, indexes, amounts.T)
         differs = difference.any(0)
         rows = rows[differs]
         self._record_changes(rows)

@@ -28,7 +28,9 @@ from mcs.projections.nodes import NodeState
 from mcs.projections.state import State
 from mcs.quantities import MAX_AMOUNT, PODS, Resources
 
-_MAX_CACHED_PRIORITIES: Final = 32
+_MIN_CACHED_PRIORITIES: Final = 16
+_MAX_CACHED_BYTES: Final = 64 << 20
+"""The memory for the arrays of all priorities, unless the least number of them needs more."""
 
 
 class VictimCandidate(NamedTuple):
@@ -119,7 +121,8 @@ class RunningPods:
         columns, cache = self._columns, self._scores.get_cache(_UsageCache, self.version)
         usage = cache.get(priorities)
         if usage is None or usage.free is not columns.free:
-            if len(cache) >= _MAX_CACHED_PRIORITIES:
+            is_large = len(cache) * columns.free.nbytes >= _MAX_CACHED_BYTES
+            if is_large and len(cache) >= _MIN_CACHED_PRIORITIES:
                 cache.popitem()
             usage = cache[priorities] = PreemptibleUsage(columns, priorities)
         # Refreshing the index of the elected pods can report further rows, so it must come first.

@@ -18,6 +18,8 @@ from mcs.quantities import MAX_AMOUNT
 NO_PREEMPTION: Final = -(1 << 63)
 """The priority of a pod in a cluster where it cannot preempt. No running pod has a lower one."""
 
+_MAX_CACHED_NAMES: Final = 1000
+
 _NO_CLASS: Final = ReportedPriorityClass(priority=0)
 """The class of a pod that names none, in a cluster without a default class."""
 
@@ -61,6 +63,8 @@ class PriorityTable:
         if in_source is not None and not in_source.preempts:
             return ()
         if name not in self._preempting:
+            if len(self._preempting) >= _MAX_CACHED_NAMES:
+                self._preempting.clear()
             lowest = state.inventory.pods.lowest_priority
             values = tuple(self._find_priority(state, each, name, lowest) for each in clusters)
             self._preempting[name] = values if set(values) - {NO_PREEMPTION} else ()
