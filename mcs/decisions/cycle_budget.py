@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 import msgspec
 
@@ -18,18 +19,18 @@ from mcs.events.decisions import (
 )
 from mcs.events.frames import FRAME_BYTES
 
+_WITH_TARGET: Final = (PlacementDecision, ProxyReleased)
+_HALF_FRAME: Final = FRAME_BYTES // 2
 _encoder = msgspec.json.Encoder()
 
 
 def get_decision_subject(event: Decision) -> str:
     """Return the NATS subject on which a decision is stored."""
-    match event:
-        case PlacementDecision() | ProxyReleased():
-            return subjects.decision(event.target, event.source)
-        case ProxyDecision():
-            return subjects.decision("", event.source)
-        case _:
-            return subjects.GLOBAL_DECISIONS
+    if isinstance(event, _WITH_TARGET):
+        return subjects.decision(event.target, event.source)
+    if isinstance(event, ProxyDecision):
+        return subjects.decision("", event.source)
+    return subjects.GLOBAL_DECISIONS
 
 
 class CycleBudget:
@@ -85,18 +86,13 @@ class CycleBudget:
                 return not (together and isinstance(event, PodPlaced))
             event, size = shortened, len(_encoder.encode(shortened)) + 1
         before = self._by_subject.get(subject, 0)
-        frames = self._frames + _estimate_frames(before + size) - _estimate_frames(before)
+        # Frames are split only between events, so assume that each frame is just half full.
+        frames = (
+            self._frames + (not before) + (before + size) // _HALF_FRAME - before // _HALF_FRAME
+        )
         total = self.bytes + size
         if not first and (total > self._policy.cycle_bytes or frames > self._policy.cycle_frames):
             return False
         self._events.append(event)
         self._by_subject[subject], self.bytes, self._frames = before + size, total, frames
         return True
-
-
-def _estimate_frames(size: int) -> int:
-    """Return an upper bound on the number of frames for this many bytes on one subject.
-
-    Frames are split only between events, so the bound assumes that each frame is just half full.
-    """
-    return 1 + size // (FRAME_BYTES // 2) if size else 0

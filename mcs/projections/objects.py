@@ -96,6 +96,11 @@ class ReferencedObjects:
         value = self.get(source, CONSENT, name)
         return Consent() if value is None else parse_consent(value)
 
+    def has_consent(self, source: str) -> bool:
+        """Return whether a source has reported any consent."""
+        scope, prefix = self.clusters.get(source, {}).get(_CLUSTER_SCOPE), _format_key(CONSENT, "")
+        return scope is not None and any(key.startswith(prefix) for key in scope.objects)
+
     def list_priority_classes(self, cluster: str) -> dict[str, ReportedPriorityClass]:
         """Return the PriorityClasses of a cluster by name, in the order of their first report."""
         scope = self.clusters.get(cluster, {}).get(_CLUSTER_SCOPE)

@@ -86,6 +86,7 @@ class CapacityColumns:
         self.node_reports = [0] * len(clusters)
         self.position = np.zeros(len(clusters), np.int64)
         self.end = 0
+        self._position = self.position.data
         self.reported: ChangeLog[int] = ChangeLog()
         self._inventory = inventory
         self._aside: tuple[Rows, Matrix] = np.zeros(0, np.intp), self.free
@@ -142,16 +143,16 @@ class CapacityColumns:
         changes, previous, last = self._views
         changes[at], previous[at], last[row] = row, last[row], at
         self.before[at] = self.free[:, row]
+        free = self._free
         for name, amount in requests.items():
-            if amount:
+            # If no node offers a resource, its usage cannot change what fits.
+            if (index := self.resources.get(name)) is not None:
                 try:
-                    cell = self.resources[name], row
-                except KeyError:
-                    # No node offers the resource, so its usage cannot change what fits.
-                    continue
-                self._free[cell] = wrap_int64(self._free[cell] - sign * amount)
-        self._free[0, row] -= sign
-        self.position[number] += 1
+                    free[index, row] -= sign * amount
+                except ValueError:
+                    free[index, row] = wrap_int64(free[index, row] - sign * amount)
+        free[0, row] -= sign
+        self._position[number] += 1
 
     def set_aside(self, rows: Rows, amounts: Matrix) -> None:
         """Subtract amounts from the free capacity of some rows, until the next call or `refresh`.
@@ -175,7 +176,8 @@ class CapacityColumns:
 
     def clear_set_aside(self) -> None:
         """Return the amounts of the last `set_aside` to the free capacity."""
-        self.set_aside(self._aside[0][:0], self._aside[1][:, :0])
+        if len(self._aside[0]):
+            self.set_aside(self._aside[0][:0], self._aside[1][:, :0])
 
     def find_row(self, cluster: str, node: str) -> int | None:
         """Return the row of a node, or None if the arrays do not contain the node."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
+import msgspec
 import numpy as np
 
 from mcs.decisions.capacity.shapes import PassFlags
@@ -32,8 +33,15 @@ class FilterResult(NamedTuple):
     hints: dict[Hint, object]
 
 
-class _FilterCache(dict[object, FilterResult]):
-    """The results of earlier cycles, by the exclusion keys of the pods."""
+class _CachedResult(msgspec.Struct):
+    """A result of an earlier cycle, and the token of the last cycle that checked its hints."""
+
+    result: FilterResult
+    checked_by: object = None
+
+
+class _FilterCache(dict[object, _CachedResult]):
+    """The results by the exclusion keys of the pods, and also by the keys of their classes."""
 
 
 class ClusterFilter:
@@ -43,23 +51,19 @@ class ClusterFilter:
         self._fleet = fleet
         self._members = fleet.state.membership.members
         self._constraints = constraints
-        self._key_getters = [each.get_exclusion_key for each in constraints]
         version = fleet.state.objects.changes.get(""), fleet.state.schema, [*map(type, constraints)]
         self._cache = fleet.scores.get_cache(_FilterCache, version)
-        # The results whose hints this cycle has already checked.
-        self._current: dict[object, FilterResult] = {}
+        self._token = object()
 
     def evaluate(self, pods: EquivalenceClass) -> FilterResult:
         """Return the clusters in which the pods may run, and why the others are excluded."""
-        key = tuple([get_key(pods.key) for get_key in self._key_getters])
-        result = self._current.get(key)
-        if result is None:
-            result, read = self._cache.get(key), self._fleet.read_hint
-            if result is None or any(read(hint) != value for hint, value in result.hints.items()):
-                if len(self._cache) >= _MAX_CACHED_RESULTS:
-                    self._cache.clear()
-                result = self._cache[key] = self._compute(pods)
-            self._current[key] = result
+        cached = self._cache.get(pods.key) or self._add_to_cache(pods)
+        if cached.checked_by is not self._token:
+            hints = cached.result.hints
+            if [*map(self._fleet.read_hint, hints)] != [*hints.values()]:
+                cached.result = self._compute(pods)
+            cached.checked_by = self._token
+        result = cached.result
         if not pods.key.skipped:
             return result
         names = tuple(name for name in result.names if name not in pods.key.skipped)
@@ -88,6 +92,16 @@ class ClusterFilter:
         if pods.pin and pods.pin not in self._fleet.clusters:
             verdicts[pods.pin] = Excluded(reason=Exclusion.NO_SUCH_TARGET)
         return verdicts
+
+    def _add_to_cache(self, pods: EquivalenceClass) -> _CachedResult:
+        if len(self._cache) >= _MAX_CACHED_RESULTS:
+            self._cache.clear()
+        key = tuple(each.get_exclusion_key(pods.key) for each in self._constraints)
+        if key not in self._cache:
+            self._cache[key] = _CachedResult(self._compute(pods))
+        if pods.original is pods:
+            self._cache[pods.key] = self._cache[key]
+        return self._cache[key]
 
     def _compute(self, pods: EquivalenceClass) -> FilterResult:
         constraints = [each for each in self._constraints if each.applies_to(pods)]

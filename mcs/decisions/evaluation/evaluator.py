@@ -11,9 +11,10 @@ import weakref
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import cache, cached_property
-from itertools import chain
-from typing import Final, NamedTuple, cast
+from itertools import chain, compress
+from typing import Final, cast
 
+import msgspec
 import numpy as np
 
 from mcs.decisions.capacity.node_chooser import NodeChoice, NodeChooser, PreparedScoring
@@ -46,7 +47,7 @@ _CLASS_METHODS: Final = (
 )
 
 
-class _ClassRules(NamedTuple):
+class _ClassRules(msgspec.Struct, gc=False):
     """The constraints as they apply to one equivalence class.
 
     Attributes:
@@ -58,6 +59,17 @@ class _ClassRules(NamedTuple):
     clusters: FilterResult
     constraints: list[Constraint]
     adapted: dict[str, EquivalenceClass]
+
+
+class _RulesByClass(dict[EquivalenceClass, _ClassRules]):
+    """The rules of each class, which are collected on first use."""
+
+    def __init__(self, evaluator: Evaluator) -> None:
+        self._evaluator = evaluator
+
+    def __missing__(self, pods: EquivalenceClass) -> _ClassRules:
+        rules = self[pods] = self._evaluator.collect_rules(pods)
+        return rules
 
 
 class Evaluator:
@@ -75,6 +87,8 @@ class Evaluator:
         queue: The order of the waiting pods.
         limits: The only constraint whose limits a reservation can wait for.
         booking_count: The number of bookings so far, including those that were canceled.
+        work: The effort so far beyond that of ordinary pods. One unit takes about 0.1 ms, such as
+            the selection of the victims on one node.
     """
 
     def __init__(self, state: State, *, is_private: bool = False) -> None:
@@ -88,17 +102,17 @@ class Evaluator:
         self.scores = self.real.scores
         self.running = RunningPods(state, self.scores)
         self.queue = create_queue(state)
-        self.booking_count = 0
+        self.booking_count = self.work = 0
         self._is_private = is_private
         self._hints: dict[Hint, object] = {}
-        self._rules: dict[EquivalenceClass, _ClassRules] = {}
         self._prepared: dict[tuple[EquivalenceClass, bool], PreparedScoring] = {}
         # A weak reference avoids a reference cycle, which only the garbage collector could free.
         fleet = weakref.proxy(self)
+        self._rules = _RulesByClass(fleet)
         constraints = [create(fleet) for create in CONSTRAINTS]
         self.filter = ClusterFilter(fleet, _select_overriding(constraints, ("find_exclusion",)))
         self._constraints = _select_overriding(constraints, _CLASS_METHODS)
-        self.limits = next(each for each in constraints if isinstance(each, SourceLimits))
+        self.limits = cast("SourceLimits", constraints[CONSTRAINTS.index(SourceLimits)])
         self.reserved = ReservedCapacity(fleet, self.queue, self.limits, self._prepared.clear)
 
     @cached_property
@@ -114,19 +128,19 @@ class Evaluator:
 
     def filter_clusters(self, pods: EquivalenceClass) -> FilterResult:
         """Return the clusters in which the pods may run, and why the others are excluded."""
-        return self._get_rules(pods).clusters
+        return self._rules[pods].clusters
 
     def list_allowed_clusters(self, pods: EquivalenceClass) -> tuple[str, ...]:
         """Return the clusters that no constraint excludes for these pods."""
-        return self._get_rules(pods).clusters.names
+        return self._rules[pods].clusters.names
 
     def adapt(self, pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
         """Return the pods with the requests and node constraints that they have in a cluster."""
-        return self._get_rules(pods).adapted.get(cluster, pods)
+        return self._rules[pods].adapted.get(cluster, pods)
 
     def list_variants(self, pods: EquivalenceClass) -> list[tuple[EquivalenceClass, PassFlags]]:
         """Return each distinct result of `adapt`, with the allowed clusters that produce it."""
-        clusters, _, adapted = self._get_rules(pods)
+        clusters, adapted = self._rules[pods].clusters, self._rules[pods].adapted
         if not adapted:
             return [(pods, clusters.flags)]
         return [
@@ -137,7 +151,7 @@ class Evaluator:
     def list_stages(self, pods: EquivalenceClass) -> Iterable[EquivalenceClass]:
         """Return the variants of the pods to try in turn, from the most to the least restricted."""
         stages: Iterable[EquivalenceClass] = (pods,)
-        for each in self._get_rules(pods).constraints:
+        for each in self._rules[pods].constraints:
             stages = chain.from_iterable(map(each.list_stages, stages))
         return stages
 
@@ -151,7 +165,7 @@ class Evaluator:
         total = np.zeros(len(self.clusters), np.int64)
         for variant, flags in self.list_variants(pods):
             counts = flags * np.int64(MAX_AMOUNT)
-            for each in self._get_rules(pods).constraints:
+            for each in self._rules[pods].constraints:
                 if each is not ignored and (limit := each.count_allowed(variant)) is not None:
                     counts = np.minimum(counts, np.maximum(limit, 0))
             total += counts
@@ -159,7 +173,7 @@ class Evaluator:
 
     def get_open_flags(self, pods: EquivalenceClass) -> PassFlags:
         """Return for each cluster whether the constraints allow one more of these pods there."""
-        rules = self._get_rules(pods)
+        rules = self._rules[pods]
         if rules.adapted:
             return self.count_allowed(pods) > 0
         flags = rules.clusters.flags
@@ -170,7 +184,7 @@ class Evaluator:
 
     def list_hints(self, pods: EquivalenceClass) -> set[Hint]:
         """Return the hints of all constraints for pods that have just been refused."""
-        rules = self._get_rules(pods)
+        rules = self._rules[pods]
         hints = set(rules.clusters.hints)
         for variant, _ in self.list_variants(pods):
             hints.update(hint for each in rules.constraints for hint in each.list_hints(variant))
@@ -178,7 +192,7 @@ class Evaluator:
 
     def list_booking_hints(self, pods: EquivalenceClass) -> list[Hint]:
         """Return the hints of the refused pods that may fit once one of these pods is placed."""
-        constraints = self._get_rules(pods).constraints
+        constraints = self._rules[pods].constraints
         return [hint for each in constraints for hint in each.list_booking_hints(pods)]
 
     def read_hint(self, hint: Hint) -> object:
@@ -196,7 +210,7 @@ class Evaluator:
 
         If `among` is given, only those clusters are considered.
         """
-        rules = self._get_rules(pods)
+        rules = self._rules[pods]
         if rules.adapted:
             scores = self.score_clusters(pods, grows=grows)
             names = scores.keys() if among is None else scores.keys() & among
@@ -204,16 +218,19 @@ class Evaluator:
             if not target:
                 return None
             return NodeChoice(target, self.compute_class_fit(pods, target, grows=grows).node)
-        flags, chooser = self.get_open_flags(pods), self._get_chooser(grows=grows)
+        flags = self.get_open_flags(pods) if rules.constraints else rules.clusters.flags
+        chooser = self._get_chooser(grows=True) if grows else self.real
         if among is not None:
             flags = flags & self.filter.to_flags(among)
         prepared = self._prepared.get((pods, grows))
         if prepared is None or prepared[0].among != flags.tobytes():
-            ranking = self._get_ranking(pods, flags, grows=grows)
+            shape = self.get_shape(pods, grows=grows)
+            ranking = chooser.scores.get_ranking(shape, pods.key.source, flags)
             prepared = chooser.prepare_scoring(ranking, pods.constraints)
             self._prepared[pods, grows] = prepared
         best = chooser.scores.find_best_cluster_and_node(*prepared)
-        return NodeChoice(*best) if best is not None else None
+        # The constructor of a named tuple is three times slower, and this runs for every pod.
+        return tuple.__new__(NodeChoice, best) if best is not None else None
 
     def score_clusters(self, pods: EquivalenceClass, *, grows: bool = False) -> dict[str, int]:
         """Return the score of each cluster that can run one more of these pods."""
@@ -255,7 +272,9 @@ class Evaluator:
     def get_shape(self, adapted: EquivalenceClass, *, grows: bool = False) -> PodShapeCapacity:
         """Return the capacity tracker for a result of `adapt`."""
         constraints, key = adapted.constraints, adapted.key.shape
-        for each in self._get_rules(adapted.original).constraints if grows else ():
+        if not grows:
+            return self.scores.get_shape_capacity(adapted.requests, constraints, key)
+        for each in self._rules[adapted.original].constraints:
             if requirements := each.restrict_new_nodes(adapted):
                 term = NodeSelectorTerm(labels=tuple(requirements))
                 constraints, key = add_required_affinity_term(constraints, term), b""
@@ -267,17 +286,17 @@ class Evaluator:
     def book(self, pods: EquivalenceClass, choice: NodeChoice, *, is_joint: bool = False) -> None:
         """Book one pod on the chosen node, and in every constraint (see `PodBooking`)."""
         self.booking_count += 1
-        _, constraints, variants = self._get_rules(pods)
-        adapted = variants.get(choice.target, pods)
+        rules = self._rules[pods]
+        adapted = rules.adapted.get(choice.target, pods)
         self._book_node(choice, adapted.requests, 1)
-        for each in constraints:
+        for each in rules.constraints:
             each.book(PodBooking(adapted, choice, is_joint))
 
     def unbook(self, pods: EquivalenceClass, choice: NodeChoice, *, is_joint: bool = False) -> None:
         """Cancel a booking that `book` has made with the same arguments."""
         adapted = self.adapt(pods, choice.target)
         self._book_node(choice, adapted.requests, -1)
-        for each in self._get_rules(pods).constraints:
+        for each in self._rules[pods].constraints:
             each.unbook(PodBooking(adapted, choice, is_joint))
         self._prepared.clear()
 
@@ -289,7 +308,7 @@ class Evaluator:
         bookings = [
             (each, PodBooking(self.adapt(pods, choice.target), choice))
             for pods, choice in placed
-            for each in self._get_rules(pods).constraints
+            for each in self._rules[pods].constraints
         ]
         for each, booking in bookings:
             each.unbook(booking)
@@ -301,7 +320,7 @@ class Evaluator:
 
     def get_verdicts(self, pods: EquivalenceClass) -> VerdictsByCluster:
         """Return each cluster's verdict on one of these pods."""
-        clusters, _, adapted = self._get_rules(pods)
+        clusters, adapted = self._rules[pods].clusters, self._rules[pods].adapted
         # The flags also leave out a cluster that this cycle removes, which still gets a verdict.
         allowed = np.array([each is None for each in clusters.exclusions], np.bool_)
         by_variant = {
@@ -320,14 +339,16 @@ class Evaluator:
     def explain(self, pods: EquivalenceClass, verdicts: VerdictsByCluster) -> VerdictsByCluster:
         """Return the verdicts about exclusions and free capacity, amended by the constraints."""
         verdicts = verdicts | self.filter.get_non_target_verdicts(pods.key)
-        for each in self._get_rules(pods).constraints:
+        for each in self._rules[pods].constraints:
             verdicts |= each.explain(pods, verdicts)
         return verdicts
 
     def _book_node(self, choice: NodeChoice, requests: Resources, sign: int) -> None:
-        if choice.node:
-            chooser = self.prospective if is_prospective_node(choice.node) else None
-            (chooser or self.real).scores.columns.book(*choice, requests, sign)
+        cluster, node = choice
+        if node:
+            growth = self.prospective
+            chooser = growth if growth is not None and is_prospective_node(node) else self.real
+            chooser.scores.columns.book(cluster, node, requests, sign)
 
     def _get_chooser(self, *, grows: bool) -> NodeChooser:
         chooser = self.prospective if grows else self.real
@@ -340,16 +361,12 @@ class Evaluator:
         shape = self.get_shape(adapted, grows=grows)
         return self._get_chooser(grows=grows).scores.get_ranking(shape, adapted.key.source, flags)
 
-    def _get_rules(self, pods: EquivalenceClass) -> _ClassRules:
-        rules = self._rules.get(pods)
-        if rules is None:
-            original = pods.original
-            constraints = [each for each in self._constraints if each.applies_to(original)]
-            adapted = self._adapt_to_clusters(pods, constraints) if constraints else {}
-            rules = self._rules[pods] = _ClassRules(
-                self.filter.evaluate(pods), constraints, adapted
-            )
-        return rules
+    def collect_rules(self, pods: EquivalenceClass) -> _ClassRules:
+        """Find out which constraints apply to a class, and evaluate those that ignore bookings."""
+        original = pods.original
+        constraints = [each for each in self._constraints if each.applies_to(original)]
+        adapted = self._adapt_to_clusters(pods, constraints) if constraints else {}
+        return _ClassRules(self.filter.evaluate(pods), constraints, adapted)
 
     def _adapt_to_clusters(
         self, pods: EquivalenceClass, constraints: list[Constraint]
@@ -366,9 +383,12 @@ class Evaluator:
 
 def _select_overriding(constraints: list[Constraint], methods: tuple[str, ...]) -> list[Constraint]:
     """Return the constraints that implement any of the methods, so that the others cost nothing."""
-    return [each for each in constraints if _overrides(cast("type", type(each)), methods)]
+    return [*compress(constraints, _find_overriding(tuple(map(type, constraints)), methods))]
 
 
 @cache
-def _overrides(cls: type, methods: tuple[str, ...]) -> bool:
-    return any(getattr(cls, name) is not getattr(Constraint, name) for name in methods)
+def _find_overriding(classes: tuple[type, ...], methods: tuple[str, ...]) -> list[bool]:
+    return [
+        any(getattr(cls, name) is not getattr(Constraint, name) for name in methods)
+        for cls in classes
+    ]

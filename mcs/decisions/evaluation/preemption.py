@@ -59,13 +59,9 @@ class PreemptionPlanner:
     """The search for nodes on which pods fit after preemption, during one cycle.
 
     It implements `GangCapacity`, so pod groups can use it too.
-
-    Attributes:
-        work: The effort so far. One unit is the selection of the victims on one node.
     """
 
     def __init__(self, evaluator: Evaluator) -> None:
-        self.work = 0
         self._state = evaluator.state
         self._evaluator = evaluator
         self._columns = evaluator.scores.columns
@@ -163,9 +159,9 @@ class PreemptionPlanner:
         rows = rows[self._count_on_nodes(pods, rows) > 0]
         if not len(rows):
             rows = self._select_feasible(pods, clusters)
-            self.work += self._node_count // _ROWS_PER_UNIT_OF_WORK
+            self._evaluator.work += self._node_count // _ROWS_PER_UNIT_OF_WORK
         if len(rows) > MAX_COMPARED_NODES:
-            self.work += len(rows) // _ROWS_PER_UNIT_OF_WORK
+            self._evaluator.work += len(rows) // _ROWS_PER_UNIT_OF_WORK
             rows = self._sort_by_estimated_cost(pods, rows)[:_MAX_SHORTLISTED_NODES]
         self._shortlists[key] = rows
         return list(rows[:MAX_COMPARED_NODES].tolist())
@@ -240,7 +236,7 @@ class PreemptionPlanner:
     def _get_option_on_node(self, pods: EquivalenceClass, row: int) -> PreemptionOption | None:
         key = pods, row, self._columns.free[:, row].tobytes()
         if key not in self._options:
-            self.work += 1
+            self._evaluator.work += 1
             self._options[key] = self._find_option_on_node(pods, row)
         return self._options[key]
 

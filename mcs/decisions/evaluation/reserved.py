@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from functools import cached_property
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -141,7 +142,6 @@ class ReservedCapacity:
         held: The reservations of the waiting pods, by the holder's UID.
         starting: The cluster and node of each holder that is placed, but not bound yet.
         honored: The reservations that the current pod must honor.
-        is_unreserved: For each row of the capacity, whether its node has no honored reservation.
         placed_gangs: The gangs that this cycle has placed, and that have further waiting members.
     """
 
@@ -156,7 +156,6 @@ class ReservedCapacity:
         self.starting: set[tuple[str, str]] = set()
         self.honored: list[NodesReserved] = []
         self.placed_gangs: set[GroupMembers] = set()
-        self.is_unreserved: PassFlags = np.ones(len(fleet.scores.columns.nodes), np.bool_)
         self._fleet = fleet
         self._state = state = fleet.state
         self._scores = fleet.scores
@@ -164,9 +163,6 @@ class ReservedCapacity:
         self._limits = limits
         self._on_change = on_change
         self._honored: list[_Footprint] = []
-        columns = fleet.scores.columns
-        version = columns.layouts, sum(columns.node_reports)
-        self._footprints = fleet.scores.get_cache(_FootprintCache, version)
         # The reservations in each cluster, with the value of `held` from which they stem.
         self._by_cluster: tuple[object, dict[str, list[HeldReservation]]] = None, {}
         self._avoided: dict[object, list[str]] = {}
@@ -180,6 +176,16 @@ class ReservedCapacity:
                 )
             else:
                 self.starting.update(list_booked_nodes(state, holder))
+
+    @cached_property
+    def is_unreserved(self) -> PassFlags:
+        """For each row of the capacity, whether its node has no honored reservation."""
+        return np.ones(len(self._scores.columns.nodes), np.bool_)
+
+    @cached_property
+    def _footprints(self) -> _FootprintCache:
+        columns = self._scores.columns
+        return self._scores.get_cache(_FootprintCache, (columns.layouts, sum(columns.node_reports)))
 
     def honor_reservations_ahead_of(self, proxy: Proxy | None) -> None:
         """Subtract exactly the reservations that a pod must honor, or none if `proxy` is None."""

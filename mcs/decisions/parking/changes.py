@@ -62,8 +62,9 @@ class ChangeTracker:
         queue, columns = state.backlog.queue, evaluator.scores.columns
         uids = queue.changes.list_since(self._seen_pods)
         if uids is None or not self.lot.refusals or not self._is_lot_valid(evaluator):
-            self.lot = ParkingLot(len(evaluator.clusters))
-            self.lot.awake.update(queue.classes.values())
+            if uids is None or self._settings is not None:
+                self.lot = ParkingLot(len(evaluator.clusters))
+            self.lot.awake = set(queue.classes.values())
             self._settings = None
             self.rows.clear()
             self._has_victims.clear()
@@ -96,6 +97,8 @@ class ChangeTracker:
     def compare_reservations(self, evaluator: Evaluator) -> tuple[set[Hint], set[int]]:
         """Return the hints to signal and the rows that were released, since the last call."""
         nodes, before = evaluator.state.inventory.nodes, self._reservations
+        if not (before or evaluator.reserved.held):
+            return set(), set()
         self._reservations = {
             uid: _SeenReservation(
                 event.source,

@@ -7,7 +7,7 @@ array operation dismisses the rest.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from operator import attrgetter
 from typing import Final
 
@@ -25,7 +25,6 @@ from mcs.names import format_placement_id
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.groups import GroupKey
 from mcs.projections.node_usage import Rows
-from mcs.projections.proxy import Proxy
 
 _CELLS_PER_EVALUATION: Final = 20_000
 """The number of comparisons of a class with a node that take as long as one evaluation."""
@@ -49,10 +48,10 @@ class Wakeups:
         self._tracker.rows |= rows
         self.signal(hints)
 
-    def is_quiet(self, version: object) -> bool:
+    def is_quiet(self, get_version: Callable[[], object]) -> bool:
         """Return whether nothing has changed since a cycle with this version decided nothing."""
         has_work = self.lot.awake or self._tracker.rows or self.lot.unexplained
-        return not has_work and self._tracker.quiet_version == version
+        return not has_work and self._tracker.quiet_version == get_version()
 
     def mark_quiet(self, version: object) -> None:
         """Record that this cycle has decided nothing."""
@@ -76,12 +75,15 @@ class Wakeups:
             for pods in self._tracker.wake(self.lot.by_hint.get(hint, ())):
                 self._queue.add(pods)
 
-    def note_placed(self, proxy: Proxy, choice: NodeChoice) -> None:
-        """Record a placement, and wake the refusals that a constraint may now admit."""
-        self._tracker.placed[format_placement_id(proxy.uid, proxy.attempts + 1)] = choice
-        queue = self._evaluator.state.backlog.queue
-        if self.lot.refusals and (pods := queue.get_equivalence_class(proxy.uid)):
-            self.signal(self._evaluator.list_booking_hints(pods))
+    def note_placed(self, places: dict[str, NodeChoice]) -> None:
+        """Record some placements, and wake the refusals that a constraint may now admit."""
+        backlog = self._evaluator.state.backlog
+        for uid, choice in places.items():
+            self._tracker.placed[format_placement_id(uid, backlog.proxies[uid].attempts + 1)] = (
+                choice
+            )
+            if self.lot.refusals and (pods := backlog.queue.get_equivalence_class(uid)):
+                self.signal(self._evaluator.list_booking_hints(pods))
 
     def follow_reservations(self) -> None:
         """React to the reservations that this cycle has just made, moved or ended."""
@@ -101,26 +103,21 @@ class Wakeups:
         if candidates:
             self._queue.add(candidates[-1].pods)
 
-    def find_valid_refusal(self, pods: EquivalenceClass) -> Refusal | None:
-        """Return the refusal of a class whose turn begins, unless the class must be evaluated."""
-        refusal = self.lot.refusals.get(pods)
-        if refusal is None or pods in self.lot.awake:
-            return None
-        if not self._candidates or self._candidates[-1] is not refusal:
-            return refusal
-        for each in self._tracker.wake((refusal,)):
-            self._queue.add(each)
+    def begin_turn(self, pods: EquivalenceClass) -> Refusal | None:
+        """Return the refusal of a parked class if it still holds, or else unpark the class."""
+        refusal = self.lot.refusals[pods]
+        if pods not in self.lot.awake:
+            if not self._candidates or self._candidates[-1] is not refusal:
+                return refusal
+            for each in self._tracker.wake((refusal,)):
+                self._queue.add(each)
+        self.lot.remove(refusal)
         return None
 
     def find_passed_outcome(self, group: GroupKey, rank: Rank) -> GangOutcome | None:
         """Return the parked result of a group whose first turn has passed without an evaluation."""
         siblings = self.lot.by_group.get(group, ())
         return next((each.group for each in siblings if each.rank < rank), None)
-
-    def unpark(self, pods: EquivalenceClass) -> None:
-        """Forget the refusal of a class that is about to be evaluated, if it has one."""
-        if (refusal := self.lot.refusals.get(pods)) is not None:
-            self.lot.remove(refusal)
 
     def park(self, refusal: Refusal) -> None:
         """Park a class that was just refused, and dismiss the candidates whose room is gone."""

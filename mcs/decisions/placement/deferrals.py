@@ -41,6 +41,8 @@ class DeferralWriter:
 
     def defer_due(self, lot: ParkingLot, reviews: ReviewWindow) -> bool:
         """Explain the urgent and the reviewed classes. Return False if urgent classes remain."""
+        if not lot.refusals:
+            return True
         limit = 1 + MAX_VERDICTS // estimate_review_cost(self._state)
         by_rank, before = attrgetter("rank"), self._budget.bytes
         selected: list[Refusal] = []

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from mcs.decisions.capacity.node_chooser import NodeChoice
-from mcs.decisions.constraints.consent import get_source_access
+from mcs.decisions.constraints.consent import NO_ACCESS, get_source_access
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
@@ -18,6 +18,10 @@ from mcs.projections.prospective_nodes import is_prospective_node
 from mcs.projections.proxy import Proxy
 
 
+class _ConsentCache(dict[str, bool]):
+    """Whether each source has reported any consent. Most sources have not."""
+
+
 class PlacementBuilder:
     """The builder of one cycle's placements, which gives each delegate a distinct name."""
 
@@ -25,6 +29,8 @@ class PlacementBuilder:
         self._state = evaluator.state
         self._evaluator = evaluator
         self._preemption = preemption
+        objects = self._state.objects
+        self._has_consent = evaluator.scores.get_cache(_ConsentCache, objects.changes.get(""))
         self._names: set[tuple[str, str, str]] = set()
 
     def build(self, proxy: Proxy, pods: EquivalenceClass, choice: NodeChoice) -> PodPlaced:
@@ -33,8 +39,12 @@ class PlacementBuilder:
         self._names.add((choice.target, proxy.namespace, name))
         if (adapted := self._evaluator.adapt(pods, choice.target)) is not pods:
             proxy = msgspec.structs.replace(proxy, requests=adapted.requests)
-        target = self._state.membership.members[choice.target]
-        access = get_source_access(self._state.objects, proxy, target)
+        access = NO_ACCESS
+        if proxy.source not in self._has_consent:
+            self._has_consent[proxy.source] = self._state.objects.has_consent(proxy.source)
+        if self._has_consent[proxy.source]:
+            target = self._state.membership.members[choice.target]
+            access = get_source_access(self._state.objects, proxy, target)
         victims, avoids = self._preemption.pop_victims(choice), self._list_avoided(pods, choice)
         # If the list of avoided nodes has to be cut, the preferred node keeps the pod off the rest.
         prefers_node = (

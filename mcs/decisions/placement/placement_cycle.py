@@ -41,7 +41,7 @@ from mcs.decisions.reservations.demand import Demand
 from mcs.decisions.reservations.planner import ReservationPlanner
 
 MAX_WORK: Final = 1000
-"""The `Placer.work` for placed pods after which a cycle ends, which is about 0.1 s."""
+"""The `Evaluator.work` for placed pods after which a cycle ends, which is about 0.1 s."""
 
 MAX_UNPARKED_CLASSES: Final = 16
 """A cycle without deferrals evaluates this many classes faster than it can park and wake them."""
@@ -94,11 +94,11 @@ class PlacementCycle:
 
     def take_turns(self, stop: StopCondition | None = None) -> bool:
         """Give the pods their turns in queue order. Return False if the cycle ends early."""
-        wakeups = self._wakeups
+        wakeups, parked = self._wakeups, self._wakeups.lot.refusals
         for turn in self._list_turns():
             if stop is not None and stop(turn):
                 return False
-            if (refusal := wakeups.find_valid_refusal(turn.pods)) is not None:
+            if turn.pods in parked and (refusal := wakeups.begin_turn(turn.pods)) is not None:
                 self._reserve(refusal)
             elif not self._evaluate(turn):
                 return False
@@ -120,7 +120,7 @@ class PlacementCycle:
         if not self._defers:
             return not self._state.backlog.queue.classes or self.place_and_reserve()
         wakeups, before = self._wakeups, self._budget.bytes
-        if not self._state.backlog.queue.classes or wakeups.is_quiet(self._get_version()):
+        if not self._state.backlog.queue.classes or wakeups.is_quiet(self._get_version):
             return True
         if not self.place_and_reserve():
             return False
@@ -152,16 +152,16 @@ class PlacementCycle:
         wakeups.begin()
         if reservations.is_active:
             self._enqueue_for_reservations()
-        seen_changes = 0
+        seen_changes, parked, held = 0, wakeups.lot.refusals, self.evaluator.reserved.held
         while True:
             if seen_changes != reservations.change_count:
                 seen_changes = reservations.change_count
                 wakeups.follow_reservations()
                 self._enqueue_for_reservations()
-            wakeups.enqueue_next_candidate()
-            turn = queue.peek()
+            if parked:
+                wakeups.enqueue_next_candidate()
             # A holder can lose its nodes here, and a parked class right behind it may then fit.
-            if rank := reservations.keep_skipped_holder(turn.rank if turn else None):
+            if held and (rank := reservations.keep_skipped_holder(queue.get_next_rank())):
                 queue.advance(rank)
             elif (turn := queue.pop()) is not None:
                 yield turn
@@ -196,27 +196,29 @@ class PlacementCycle:
     def _evaluate(self, turn: Turn) -> bool:
         """Place, postpone or park the pod of a turn. Return False if the cycle must end."""
         pods, wakeups, proxies = turn.pods, self._wakeups, self._state.backlog.proxies
-        wakeups.unpark(pods)
         if not self.evaluator.filter.is_source_alive(pods.key.source):
             proxy = proxies[turn.uid]
             wakeups.park(
                 Refusal(proxy=proxy, rank=turn.rank, pods=pods, variant=pods, is_silent=True)
             )
             return True
-        if self._shares.is_over_share(pods) and self._shares.try_postpone(turn):
+        if (
+            self._shares.over_share
+            and self._shares.is_over_share(pods)
+            and self._shares.try_postpone(turn)
+        ):
             return True
         if pods.key.group:
             key = proxies[turn.uid].group_key
             if (outcome := wakeups.find_passed_outcome(key, turn.rank)) is not None:
                 self.placer.groups.setdefault(key, outcome)
-        work_before = self.placer.work
+        work_before = self.evaluator.work
         if (attempt := self._try_pod(turn)) is None:
             return False
         if attempt.places:
-            for uid, choice in attempt.places.items():
-                wakeups.note_placed(proxies[uid], choice)
+            wakeups.note_placed(attempt.places)
             # The work for refused pods must not count, because it depends on what was parked.
-            if work := self.placer.work - work_before:
+            if work := self.evaluator.work - work_before:
                 self._work += work
                 self._shares.charge(pods, work * self._shares.total // MAX_WORK)
             return self._budget.bytes < self._end and self._work < MAX_WORK

@@ -9,7 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import chain
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
 
 from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.scale_up import may_scale_up
@@ -36,7 +38,7 @@ from mcs.projections.proxy import Proxy
 _CLUSTERS_PER_UNIT_OF_WORK: Final = 5
 
 
-class Attempt(NamedTuple):
+class Attempt(msgspec.Struct, gc=False):
     """The result of one turn. If all fields are empty, the pod's group was already placed.
 
     Attributes:
@@ -72,13 +74,7 @@ class Placer:
         self._state = evaluator.state
         self._evaluator = evaluator
         self._budget = budget
-        self._stage_work = 0
         self._builder = PlacementBuilder(evaluator, self.preemption)
-
-    @property
-    def work(self) -> int:
-        """The effort so far beyond that of ordinary pods, in units of about 0.1 ms."""
-        return self.preemption.work + self._stage_work
 
     def try_pod(self, turn: Turn) -> Attempt | None:
         """Place a pod or its group, or refuse the pod. Return None if the cycle is full."""
@@ -93,10 +89,10 @@ class Placer:
     def choose(self, pods: EquivalenceClass, proxy: Proxy) -> NodeChoice | None:
         """Choose a node by free capacity, preemption or scale-up, in the first stage that fits."""
         evaluator = self._evaluator
-        for stage in self.list_stages(pods):
+        for stage in self.list_stages(pods) if pods.key.tried else evaluator.list_stages(pods):
             if stage.constraints is not pods.constraints:
                 # Each such stage is built anew for every pod, and has its own eligible nodes.
-                self._stage_work += len(evaluator.clusters) // _CLUSTERS_PER_UNIT_OF_WORK
+                evaluator.work += len(evaluator.clusters) // _CLUSTERS_PER_UNIT_OF_WORK
             choice = evaluator.choose(stage) or self.preemption.choose(stage)
             # If the source's autoscaler is already adding a node, no other cluster may add one.
             may_grow = choice is None and not proxy.awaits_node and evaluator.prospective
@@ -110,8 +106,6 @@ class Placer:
 
     def list_stages(self, pods: EquivalenceClass) -> Iterable[EquivalenceClass]:
         """Return the variants of a class in the order of their attempts, untried clusters first."""
-        if not pods.key.tried:
-            return self._evaluator.list_stages(pods)
         return chain.from_iterable(map(self._evaluator.list_stages, list_search_stages(pods)))
 
     def _place(self, turn: Turn, proxy: Proxy, choice: NodeChoice) -> Attempt | None:

@@ -35,17 +35,19 @@ class NamespaceShares:
     Attributes:
         total: The bytes of all namespaces after which the cycle ends.
         is_active: Whether shares still apply in this cycle.
+        over_share: The source and name of each namespace that has used its share.
         postponed: The turns of the classes whose namespace has used its share.
     """
 
     def __init__(self, evaluator: Evaluator, namespace_count: int) -> None:
         self.total = PLACING_BYTES
         self.is_active = True
+        self.over_share: set[tuple[str, str]] = set()
         self.postponed: list[Turn] = []
         self._evaluator = evaluator
         cycle_bytes = min(PLACING_BYTES, evaluator.state.policy.cycle_bytes)
         self._share = cycle_bytes // max(1, namespace_count)
-        self._spent: Counter[tuple[str, str]] = Counter()
+        self._spent: dict[tuple[str, str], int] = {}
         # The requests of the postponed pods, and of the pods that have overtaken them.
         self._demand: Counter[str] = Counter()
         # For each resource, the least amount that any postponed class could use.
@@ -53,11 +55,14 @@ class NamespaceShares:
 
     def charge(self, pods: EquivalenceClass, size: int) -> None:
         """Count the bytes of a placement against the share of its namespace."""
-        self._spent[pods.key.source, pods.key.namespace] += size
+        namespace = pods.key.source, pods.key.namespace
+        spent = self._spent[namespace] = self._spent.get(namespace, 0) + size
+        if spent > self._share:
+            self.over_share.add(namespace)
 
     def is_over_share(self, pods: EquivalenceClass) -> bool:
         """Return whether the namespace of some pods has used its share."""
-        return self.is_active and self._spent[pods.key.source, pods.key.namespace] > self._share
+        return self.is_active and (pods.key.source, pods.key.namespace) in self.over_share
 
     def try_postpone(self, turn: Turn) -> bool:
         """Postpone the rest of a class if its pods fit without preemption and need no others."""

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Iterator
-from typing import NamedTuple
+
+import msgspec
 
 from mcs.decisions.queue.order import PodQueue, Rank
 from mcs.projections.equivalence import EquivalenceClass, QueueOrder
 
 
-class Turn(NamedTuple):
+class Turn(msgspec.Struct, order=True, gc=False):
     """The next pod of an equivalence class, and the sort keys of the pods that follow it."""
 
     rank: Rank
@@ -42,9 +43,9 @@ class ActiveQueue:
             if not self.has_passed(rank := self._get_rank(key)):
                 heapq.heappush(self._turns, Turn(rank, key[2], pods, following))
 
-    def peek(self) -> Turn | None:
-        """Return the next turn without removing it, or None if no turn is left."""
-        return self._turns[0] if self._turns else None
+    def get_next_rank(self) -> Rank | None:
+        """Return the rank of the next turn, or None if no turn is left."""
+        return self._turns[0].rank if self._turns else None
 
     def pop(self) -> Turn | None:
         """Remove and return the next turn, or return None at the end of the queue."""
@@ -52,7 +53,8 @@ class ActiveQueue:
             self._position = None
             return None
         turn = heapq.heappop(self._turns)
-        self.advance(turn.rank)
+        if self._position is not None and turn.rank > self._position:
+            self._position = turn.rank
         return turn
 
     def advance(self, rank: Rank) -> None:
