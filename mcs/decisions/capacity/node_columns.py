@@ -41,6 +41,7 @@ class CapacityColumns:
         resources: The index of each resource in the arrays. Resources that only pods name have no
             index. The indexes can change when a new list of changes starts.
         rows: The range of rows of each cluster.
+        ranges: The same ranges as pairs of start and end.
         kind: The `NodeKindRegistry` number of each node.
         rank: The rank of each node's name in its cluster. The first name has the highest rank.
         place: The cluster index of each row.
@@ -178,6 +179,17 @@ class CapacityColumns:
         """Return the amounts of the last `set_aside` to the free capacity."""
         if len(self._aside[0]):
             self.set_aside(self._aside[0][:0], self._aside[1][:, :0])
+
+    def merge_ranges(self, clusters: list[int]) -> list[slice]:
+        """Return the rows of some clusters as few ranges, because each range costs a numpy call."""
+        # New shapes often arrive together, and need the same clusters.
+        if self._merged[0] != clusters:
+            ranges: list[slice] = []
+            for rows in map(self.rows.__getitem__, clusters):
+                follows = ranges and ranges[-1].stop == rows.start
+                ranges.append(slice(ranges.pop().start, rows.stop) if follows else rows)
+            self._merged = clusters, ranges
+        return self._merged[1]
 
     def find_row(self, cluster: str, node: str) -> int | None:
         """Return the row of a node, or None if the arrays do not contain the node."""
@@ -333,6 +345,8 @@ class CapacityColumns:
         self.place = np.pad(self.place, (0, rows))
         for number, each in enumerate(self.rows):
             self.place[each] = number
+        self.ranges: Matrix = np.array([(each.start, each.stop) for each in self.rows], np.int64)
+        self._merged: tuple[list[int], list[slice]] = [], []
         self.nodes += [None] * rows
         self.totals = np.zeros((len(self.resources), len(self.rows)), np.int64)
         self.left = np.zeros_like(self.totals)

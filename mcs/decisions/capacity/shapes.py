@@ -53,7 +53,7 @@ class EligibleNodes:
         if len(self.rows) != len(columns.nodes):
             self.rows, self._layout[:] = np.zeros(len(columns.nodes), np.bool_), -1
         stale = _take_stale(self._layout, columns.layout, clusters)
-        for rows in _merge_ranges(columns, stale) if stale else ():
+        for rows in columns.merge_ranges(stale) if stale else ():
             self.rows[rows] = self.node_filter.compute_pass_flags(columns.nodes, columns.kind, rows)
 
 
@@ -112,8 +112,9 @@ class PodShapeCapacity:
                 self._recount(stale)
 
     def _recount(self, clusters: list[int]) -> None:
-        self.rooms[clusters], self._tightest_keys[clusters] = 0, STALE
-        for rows in _merge_ranges(self._columns, clusters):
+        numbers = np.array(clusters, np.intp)
+        self.rooms[numbers], self._tightest_keys[numbers] = 0, STALE
+        for rows in self._columns.merge_ranges(clusters):
             keys = self._counter.compute_node_sort_keys(rows)
             np.add.at(self.rooms, self._columns.place[rows], decode_replica_counts(keys))
 
@@ -270,7 +271,7 @@ class PodShapeCapacity:
                 free=columns.free,
                 rank=columns.rank,
                 place=columns.place,
-                ranges=np.array([(each.start, each.stop) for each in columns.rows], np.int64),
+                ranges=columns.ranges,
                 resources=np.array(resources, np.int64),
                 amounts=np.array(amounts, np.int64),
                 passes=self.eligible.rows,
@@ -399,23 +400,12 @@ class PodShapeCapacity:
 
 def _take_stale(seen: Column, layout: Column, clusters: Sequence[int]) -> list[int]:
     """Return the clusters whose nodes changed since the versions in `seen`, and update `seen`."""
-    if seen.tobytes() == layout.tobytes():
+    if not clusters or seen.tobytes() == layout.tobytes():
         return []
-    stale = [number for number in clusters if seen.item(number) != layout.item(number)]
-    if stale:
-        seen[stale] = layout[stale]
-    return stale
-
-
-def _merge_ranges(columns: CapacityColumns, clusters: list[int]) -> list[slice]:
-    """Return the rows of some clusters as few ranges, because each range costs a call of numpy."""
-    ranges: list[slice] = []
-    for number in clusters:
-        rows = columns.rows[number]
-        if ranges and ranges[-1].stop == rows.start:
-            rows = slice(ranges.pop().start, rows.stop)
-        ranges.append(rows)
-    return ranges
+    numbers = np.array(clusters, np.intp)
+    stale = numbers[seen[numbers] != layout[numbers]]
+    seen[stale] = layout[stale]
+    return list(stale.tolist())
 
 
 def _find_most_common(counts: Counter[T]) -> T:

@@ -26,7 +26,7 @@ A pod group may use the whole budget instead. Each pair of source and target nee
 a cycle, so with many pairs, halving this value would raise the cost per pod by a quarter.
 """
 
-_MAX_POSTPONED_CLASSES: Final = 512
+_MAX_POSTPONED_CLASSES: Final = 256
 
 
 class NamespaceShares:
@@ -67,7 +67,7 @@ class NamespaceShares:
     def try_postpone(self, turn: Turn) -> bool:
         """Postpone the rest of a class if its pods fit without preemption and need no others."""
         pods, evaluator = turn.pods, self._evaluator
-        if pods.key.group or len(self.postponed) >= _MAX_POSTPONED_CLASSES:
+        if pods.key.group or not self._may_postpone_more():
             return False
         evaluator.reserved.honor_reservations_ahead_of(evaluator.state.backlog.proxies[turn.uid])
         # Stages can narrow with each placement, so the room that they have now guarantees nothing.
@@ -86,8 +86,16 @@ class NamespaceShares:
         """Count one pod of each class, and return whether all postponed pods still fit."""
         if not self.postponed:
             return True
+        if len(self.postponed) >= _MAX_POSTPONED_CLASSES:
+            return False
         for pods, choice in places:
             add_pod_requests(self._demand, self._evaluator.adapt(pods, choice.target).requests)
+        return self._has_room()
+
+    def _may_postpone_more(self) -> bool:
+        return len(self.postponed) < _MAX_POSTPONED_CLASSES and self._has_room()
+
+    def _has_room(self) -> bool:
         # On one node, other pods displace at most as many pods of a class as their requests are
         # worth in all resources together, plus one. The resource `pods` accounts for that one.
         percentages = (-(-100 * self._demand[name] // room) for name, room in self._room.items())
