@@ -52,19 +52,24 @@ def decide(state: State, *, defers: bool = True) -> CycleResult:
     Only simulations turn off `defers` (see `PlacementCycle`).
     """
     budget = CycleBudget(state.policy, limits_decisions=state.features.size_limits)
+    finished = decide_upkeep(state, budget)
+    finished = finished and create_placement_cycle(state, budget, defers=defers).run()
+    finished = finished and advance_compaction(state, budget)
+    return CycleResult(budget.accepted_decisions, finished)
+
+
+def decide_upkeep(state: State, budget: CycleBudget) -> bool:
+    """Add the decisions that precede the placements. Return False if the budget runs out."""
     for name in sorted(state.membership.members):
         event = _decide_cluster(state, state.membership.members[name])
         if event is not None and not budget.try_add_decision(event):
-            return CycleResult(budget.accepted_decisions, is_complete=False)
-    finished = (
+            return False
+    return (
         decide_withdrawals(state, budget)
         and update_delegates(state, budget)
         and record_local_bindings(state, budget)
         and release_finished_reservations(state, budget)
-        and create_placement_cycle(state, budget, defers=defers).run()
     )
-    finished = finished and advance_compaction(state, budget)
-    return CycleResult(budget.accepted_decisions, finished)
 
 
 def create_placement_cycle(

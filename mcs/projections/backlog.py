@@ -87,6 +87,11 @@ class ProxyTable:
         """Return the newest recorded reasons why a pod waits, or None if it was not deferred."""
         return self.class_reasons.by_class.get(proxy.deferred_class) or proxy.waiting_reasons
 
+    def get_group_verdict(self, proxy: Proxy) -> GroupVerdict | None:
+        """Return the newest recorded verdict on the whole group of a waiting pod, if any."""
+        waiting = self.get_waiting_reasons(proxy)
+        return waiting.group if waiting is not None else None
+
     def get_recorded_verdicts(self, proxy: Proxy) -> VerdictsByCluster:
         """Return the newest recorded verdict of each cluster on a waiting pod."""
         waiting = self.get_waiting_reasons(proxy)

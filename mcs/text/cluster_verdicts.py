@@ -1,37 +1,31 @@
 """Explanations of each cluster's verdict on a waiting pod, including the relevant numbers.
 
 The log stores reasons without numbers, because the numbers change with every pod while the reasons
-rarely do. This module computes the numbers from the state at the requested point in time, using the
-scheduler's own code.
+rarely do. This module formats the evaluation that `decisions.explanation` recovers from a state.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from mcs.accelerators import list_accelerators
-from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
-from mcs.decisions.cycle import create_placement_cycle
-from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.evaluation.evaluator import Evaluator
-from mcs.decisions.groups.gang_scheduling import (
-    GangOutcome,
-    list_active_placements,
-    mark_group_too_large,
-    place_group,
+from mcs.decisions.explanation import (
+    ClusterChoice,
+    ClusterEvaluation,
+    Demotion,
+    PodEvaluation,
+    RoomKind,
+    TrialCycle,
+    can_evaluate,
+    evaluate_in_queue_order,
 )
-from mcs.decisions.groups.inferred_placement import (
-    find_inferred_cluster,
-    pin_follower,
-    refine_member_verdicts,
-)
-from mcs.decisions.placement.placement_cycle import PlacementCycle
 from mcs.decisions.placement.verdict_basis import (
     FactsBehindVerdict,
-    build_booking_for_pod_ahead,
-    find_facts_behind_verdict,
     find_node_with_most_free_capacity,
     get_free_capacity_by_node,
 )
@@ -42,10 +36,8 @@ from mcs.events.decisions import (
     GroupTooLarge,
     Insufficient,
     NodesReserved,
-    PodPlaced,
     Verdict,
 )
-from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY, PODS
@@ -57,6 +49,20 @@ from mcs.text.reservations import describe_holder, get_holder_group, join_first
 from mcs.text.styled_text import StyledText, build_text, good, node, wait
 from mcs.text.tenancy import describe_closed_pools, describe_source_limit
 
+_DEMOTIONS: Final = {
+    Demotion.RETRY_ORDER: ", but an earlier attempt failed here, so {target} comes first",
+    Demotion.STAGES: ", but {target} comes first because of the {rules}",
+    Demotion.GROUP_SIZE: ", but not for the whole group",
+    Demotion.OTHER_MEMBERS: ", but {target} comes first because of the group's other members",
+}
+_ROOM_KINDS: Final = {
+    RoomKind.FREE: "",
+    RoomKind.CONTESTED: "by its priority, although other nodes are overcommitted",
+    RoomKind.PREEMPTION: "by preempting lower-priority pods",
+    RoomKind.SCALE_UP: "by scaling up",
+    RoomKind.NONE: "to wait for a node in its source cluster",
+}
+
 
 class ClusterVerdict(msgspec.Struct, frozen=True, kw_only=True):
     """One cluster's verdict on one pod, with its explanation.
@@ -64,9 +70,10 @@ class ClusterVerdict(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         cluster: The name of the cluster.
         verdict: Whether the pod fits, or why it does not.
+        adapted: The pod with the requests and node constraints that it has in the cluster.
         score: The number of pods like this one that fit in the cluster.
         words: The explanation for users, including numbers.
-        chosen: Whether the scheduler would choose this cluster.
+        chosen: Whether the next cycle places the pod in this cluster.
         tie: The other clusters that share the highest score. The first name in sort order wins.
         basis: The facts and bookings behind the verdict, if they were requested.
         blocking: The reservations that keep the pod off some of the cluster's nodes.
@@ -75,6 +82,7 @@ class ClusterVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
     cluster: str
     verdict: Verdict
+    adapted: Proxy
     score: int
     words: StyledText
     chosen: bool = False
@@ -89,222 +97,121 @@ def explain_verdicts_in_queue_order(
 ) -> tuple[ClusterVerdict, ...]:
     """Return each cluster's verdict on a waiting proxy, given the pods ahead in the queue.
 
-    Those pods are first placed or reserve nodes, as they would in a scheduling cycle.
-
-    The result is empty if the proxy is not waiting. `explain_verdicts` describes
-    `own_namespace_only`.
+    The result is empty if the proxy is not waiting. With `own_namespace_only`, `verdict` and
+    `words` do not describe other namespaces.
     """
-    if state.backlog.queue.get_equivalence_class(uid) is None:
+    if not can_evaluate(state, uid):
         return ()
-    proxy, gang = state.backlog.proxies[uid], None
-    first = find_first_waiting_member(state, proxy)
-    if proxy.group is not None and not proxy.is_in_inferred_group and not proxy.problem:
-        # Evaluating a gang books nodes, which would distort the verdicts. Use a separate trial
-        # cycle for the gang.
-        trial, _ = _try_pods_ahead_of(state, first)
-        gang = place_group(state, trial.evaluator, trial.placer.preemption, proxy.group_key)
-    is_judged_with_gang = gang is not None and (uid in gang.places or not gang.fits)
-    cycle, placed = _try_pods_ahead_of(state, first if is_judged_with_gang else proxy)
-    evaluator, placed_uids = cycle.evaluator, {each.uid for each in placed}
-    rows = explain_verdicts(
-        state, evaluator, proxy, gang, placed_uids, own_namespace_only=own_namespace_only
-    )
+    trial, result = evaluate_in_queue_order(state, state.backlog.proxies[uid])
     return tuple(
-        msgspec.structs.replace(row, basis=_build_basis(state, evaluator, proxy, row, placed))
-        for row in rows
+        replace(row, basis=trial.find_basis(row.cluster, result.clusters[row.cluster]))
+        for row in _build_rows(trial.evaluator, result, own_namespace_only=own_namespace_only)
     )
-
-
-def find_first_waiting_member(state: State, proxy: Proxy) -> Proxy:
-    """Return the member of a waiting pod's group that is first in the queue, or else the pod."""
-    members = state.backlog.queue.groups.get(proxy.group_key) if proxy.group else None
-    return state.backlog.proxies[members.waiting[0][2]] if members and members.waiting else proxy
 
 
 def explain_verdicts(
-    state: State,
-    selector: Evaluator,
-    proxy: Proxy,
-    gang: GangOutcome | None = None,
-    placed_uids: Container[str] = (),
-    *,
-    own_namespace_only: bool = False,
+    trial: TrialCycle, proxy: Proxy, *, own_namespace_only: bool = False
 ) -> tuple[ClusterVerdict, ...]:
-    """Return each cluster's verdict on a waiting proxy, sorted by cluster name.
-
-    Args:
-        state: The state to read.
-        selector: The evaluator, whose bookings count as used capacity.
-        proxy: The waiting pod.
-        gang: The result of evaluating the pod's gang. Without it, only the pod itself is judged.
-        placed_uids: The waiting pods for which the selector has booked nodes.
-        own_namespace_only: Whether `verdict` and `words` must not describe other namespaces.
-    """
-    line = state.backlog.queue.get_equivalence_class(proxy.uid)
-    if line is None or proxy.source not in state.membership.members:
+    """Return each cluster's verdict on a waiting proxy, without placing the pods ahead of it."""
+    if not can_evaluate(trial.evaluator.state, proxy.uid):
         return ()
-    first_uid = next((uid for *_, uid in line.orders if uid not in placed_uids), proxy.uid)
-    selector.reserved.honor_reservations_ahead_of(proxy)
-    line, verdicts = _compute_verdicts(state, selector, proxy, line, gang)
-    blocking = _find_blocking_reservations(selector, line, verdicts)
-    # The scheduler sets the flag `reserved` once for all identical pods, based on the first one
-    # that it cannot place. That pod can be ahead of a reservation that blocks this pod, so compute
-    # the flag for that pod, as the scheduler does.
-    selector.reserved.honor_reservations_ahead_of(state.backlog.proxies[first_uid])
-    verdicts = selector.reserved.mark_verdicts(line, verdicts)
-    selector.reserved.honor_reservations_ahead_of(proxy)
-    rankings = map(selector.score_clusters, selector.list_stages(line))
-    ranking = {
-        name: score
-        for name, score in next(filter(None, rankings), dict[str, int]()).items()
-        if not isinstance(verdicts[name], Insufficient | GroupTooLarge)
-    }
-    best = min(ranking, key=lambda name: (-ranking[name], name), default="")
-    tied = [name for name in sorted(ranking) if ranking[name] == ranking[best]]
-    weights = selector.scores.get_affinity_weights(line.constraints)
-    because = _explain_packing(state, selector, proxy, ranking) if ranking else ""
-    if gang is not None and proxy.uid in gang.places:
-        best, tied, because = gang.places[proxy.uid].target, [], "for its whole gang"
+    result = trial.evaluate(proxy)
+    return tuple(_build_rows(trial.evaluator, result, own_namespace_only=own_namespace_only))
+
+
+def _build_rows(
+    evaluator: Evaluator, result: PodEvaluation, *, own_namespace_only: bool
+) -> Iterator[ClusterVerdict]:
+    state, proxy, choice = evaluator.state, result.proxy, result.choice
+    verdicts = {name: each.verdict for name, each in result.clusters.items()}
     if own_namespace_only:
         verdicts = {name: restrict_verdict_to_namespace(each) for name, each in verdicts.items()}
-    reader = proxy if own_namespace_only else None
-    rows, described = [], correct_older_verdicts(state, proxy, verdicts)
-    for name, verdict in sorted(verdicts.items()):
+    described = correct_older_verdicts(state, proxy, verdicts)
+    weights = evaluator.scores.get_affinity_weights(result.pods.constraints)
+    scores = choice.scores if choice else {}
+    best = max(scores.values(), default=0)
+    tied = [name for name in scores if scores[name] == best]
+    for name, each in result.clusters.items():
         words = build_text(
-            *_describe_verdict(state, selector, proxy, name, described[name]),
-            _describe_blocking(state, blocking.get(name, ()), name, reader),
-            describe_closed_pools(state, proxy, name, verdict),
+            *_describe_verdict(evaluator, name, each._replace(verdict=described[name])),
+            _describe_blocking(state, each.blocking, name, proxy if own_namespace_only else None),
+            describe_closed_pools(state, each.adapted, name, verdicts[name]),
             f", preferred with weight {weight}" if (weight := weights.get_weight(name)) else "",
+            _describe_demotion(choice, name) if choice else "",
         )
         row = ClusterVerdict(
             cluster=name,
-            verdict=verdict,
-            score=selector.compute_cluster_fit(proxy, name).total if name in ranking else 0,
+            verdict=verdicts[name],
+            adapted=each.adapted,
+            score=each.replicas,
             words=words,
-            chosen=name == best,
             tie=tuple(other for other in tied if other != name) if name in tied else (),
-            blocking=blocking.get(name, ()),
-            chosen_because=because if name == best else "",
+            blocking=each.blocking,
         )
-        rows.append(row)
-    return tuple(rows)
+        if choice is not None and name == choice.target:
+            because = _describe_choice(evaluator, result, choice)
+            row = replace(row, chosen=True, chosen_because=because)
+        yield row
 
 
-def _find_blocking_reservations(
-    selector: Evaluator, pods: EquivalenceClass, verdicts: VerdictsByCluster
-) -> dict[str, tuple[NodesReserved, ...]]:
-    """Return the reservations that block the pods, for each cluster that lacks capacity."""
-    return {
-        name: tuple(selector.reserved.find_blocking(pods, name))
-        for name, verdict in verdicts.items()
-        if isinstance(verdict, Insufficient | GroupTooLarge)
-    }
-
-
-def _compute_verdicts(
-    state: State,
-    selector: Evaluator,
-    proxy: Proxy,
-    pods: EquivalenceClass,
-    gang: GangOutcome | None,
-) -> tuple[EquivalenceClass, VerdictsByCluster]:
-    """Return the equivalence class by which a pod is judged, and the scheduler's verdicts on it."""
-    if proxy.is_in_inferred_group:
-        pods, verdicts = judge_follower(state, selector, proxy, pods)
-    else:
-        pods = pin_follower(selector, pods, proxy, gang.group_cluster) if gang else pods
-        verdicts = selector.get_verdicts(pods)
-    if proxy.group is not None and not proxy.group.spread:
-        verdicts = selector.limits.add_group_verdicts(proxy, verdicts)
-    if gang is not None and not gang.fits:
-        verdicts = mark_group_too_large(verdicts)
-    return pods, verdicts
-
-
-def judge_follower(
-    state: State, selector: Evaluator, proxy: Proxy, pods: EquivalenceClass
-) -> tuple[EquivalenceClass, VerdictsByCluster]:
-    """Pin a waiting member of an inferred group to the group's cluster, if the group has one.
-
-    Returns:
-        The pinned equivalence class, and each cluster's verdict on it.
-    """
-    members = state.backlog.queue.groups[proxy.group_key]
-    cluster = find_inferred_cluster(state, members, list_active_placements(state, members))
-    pinned, outcome = (
-        pin_follower(selector, pods, proxy, cluster),
-        GangOutcome(group_cluster=cluster),
-    )
-    verdicts = selector.get_verdicts(pinned)
-    return pinned, refine_member_verdicts(state, selector, pods, verdicts, outcome)
-
-
-def _try_pods_ahead_of(state: State, proxy: Proxy) -> tuple[PlacementCycle, list[PodPlaced]]:
-    """Run a cycle up to the turn of a waiting pod, and return the cycle and its placements."""
-    budget = CycleBudget(state.policy)
-    cycle = create_placement_cycle(state, budget, is_private=True)
-    rank = cycle.evaluator.queue.get_rank(proxy.queue_sort_key)
-    cycle.take_turns(lambda turn: turn.rank >= rank)
-    cycle.evaluator.reserved.honor_reservations_ahead_of(proxy)
-    return cycle, [each for each in budget.accepted_decisions if isinstance(each, PodPlaced)]
-
-
-def _build_basis(
-    state: State,
-    evaluator: Evaluator,
-    proxy: Proxy,
-    row: ClusterVerdict,
-    placed: Sequence[PodPlaced],
-) -> FactsBehindVerdict:
-    basis = find_facts_behind_verdict(state, evaluator, proxy, row.cluster, row.verdict)
-    if isinstance(row.verdict, Excluded):
-        return basis
-    ahead = (
-        build_booking_for_pod_ahead(
-            resolve_runtime_class(state, state.backlog.proxies[each.uid], each.target), each.node
-        )
-        for each in placed
-        if each.target == row.cluster and each.node
-    )
-    return FactsBehindVerdict(basis.facts, (*basis.bookings, *ahead))
-
-
-def _explain_packing(
-    state: State, selector: Evaluator, proxy: Proxy, ranking: Mapping[str, int]
-) -> str:
-    """Say why the policy `auto` prefers a cluster for a pod with accelerators, or return ""."""
-    if not selector.real.is_packed(proxy.requests):
+def _describe_demotion(choice: ClusterChoice, name: str) -> str:
+    """Return a clause that says why a cluster lost despite its better score, or ""."""
+    if name not in choice.demoted:
         return ""
-    if state.policy.score != "auto" or proxy.constraints.preferred:
-        return "best combined score"
+    rules = " and ".join(choice.stage_rules) or "scheduling rules"
+    return _DEMOTIONS[choice.demoted[name]].format(target=choice.target, rules=rules)
+
+
+def _describe_choice(evaluator: Evaluator, result: PodEvaluation, choice: ClusterChoice) -> str:
+    """Say why a cluster was chosen, or return "" if it simply has the best `score`."""
+    group, reason = result.group, ""
+    if group is not None and group.places:
+        reason = f"for its whole {'group' if result.proxy.is_in_inferred_group else 'gang'}"
+    elif group is not None and result.pods.key.led:
+        reason = (
+            "fits the most members of its group" if group.is_provisional else "follows its group"
+        )
+    elif choice.demoted and choice.scores:
+        reason = "best of the clusters that come first for this pod"
+    elif choice.scores:
+        reason = _describe_score(evaluator, result, choice)
+    return ", ".join(filter(None, (reason, _ROOM_KINDS[choice.room])))
+
+
+def _describe_score(evaluator: Evaluator, result: PodEvaluation, choice: ClusterChoice) -> str:
+    """Say why the policy prefers a cluster, or return "" if the most pods fit there."""
+    proxy, clusters, policy = result.proxy, result.clusters, evaluator.state.policy.score
+    if not evaluator.real.is_packed(proxy.requests):
+        most = max(each.replicas for each in clusters.values())
+        return "" if clusters[choice.target].replicas == most else "best combined score"
     resource = list_accelerators(proxy.requests)[0]
+    left = {n: _count_left_on_node(evaluator, n, clusters[n], resource) for n in choice.scores}
+    fewest = min(left.values())
+    if policy != "auto" or proxy.constraints.preferred or left[choice.target] > fewest:
+        return "best combined score"
     reason = f"leaves the fewest {'GPUs' if resource.endswith('/gpu') else 'accelerators'} free"
-    left = [_count_left_on_node(state, selector, proxy, name, resource) for name in ranking]
-    if left.count(min(left)) > 1:
+    if [*left.values()].count(fewest) > 1:
         return f"{reason} on its node, then in its cluster"
     return f"{reason} on its node"
 
 
 def _count_left_on_node(
-    state: State, selector: Evaluator, proxy: Proxy, name: str, resource: str
+    evaluator: Evaluator, name: str, result: ClusterEvaluation, resource: str
 ) -> int:
     """Return how much of a resource would stay free on the node that a pod gets in a cluster."""
-    chosen = selector.compute_cluster_fit(proxy, name).node
-    used = selector.scores.get_used_resources(name, chosen).get(resource, 0)
-    offered = state.inventory.nodes[name][chosen].allocatable.get(resource, 0)
-    return offered - used - proxy.requests[resource]
+    used = evaluator.scores.get_used_resources(name, result.node).get(resource, 0)
+    offered = evaluator.state.inventory.nodes[name][result.node].allocatable.get(resource, 0)
+    return offered - used - result.adapted.requests.get(resource, 0)
 
 
-def _describe_fit(state: State, selector: Evaluator, proxy: Proxy, name: str) -> StyledText:
-    fit = selector.compute_cluster_fit(proxy, name)
-    words = build_text(
-        good("fits"), f": capacity for {fit.total} such pod{'s' if fit.total != 1 else ''}"
-    )
-    if not (fit.node and selector.real.is_packed(proxy.requests)):
+def _describe_fit(evaluator: Evaluator, name: str, result: ClusterEvaluation) -> StyledText:
+    count, requests = result.replicas, result.adapted.requests
+    words = build_text(good("fits"), f": capacity for {count} such pod{'s' if count != 1 else ''}")
+    if not (result.node and evaluator.real.is_packed(requests)):
         return words
-    resource = list_accelerators(proxy.requests)[0]
-    left = format_amount(resource, _count_left_on_node(state, selector, proxy, name, resource))
-    return build_text(words, f", and leaves {left} {resource} free on ", node(fit.node))
+    resource = list_accelerators(requests)[0]
+    left = format_amount(resource, _count_left_on_node(evaluator, name, result, resource))
+    return build_text(words, f", and leaves {left} {resource} free on ", node(result.node))
 
 
 def _describe_blocking(
@@ -330,14 +237,13 @@ def _describe_blocking(
     )
 
 
-def _describe_verdict(
-    state: State, evaluator: Evaluator, proxy: Proxy, name: str, verdict: Verdict
-) -> StyledText:
+def _describe_verdict(evaluator: Evaluator, name: str, result: ClusterEvaluation) -> StyledText:
+    state, proxy, verdict = evaluator.state, result.adapted, result.verdict
     match verdict:
         case Fits():
-            return _describe_fit(state, evaluator, proxy, name)
+            return _describe_fit(evaluator, name, result)
         case Insufficient(resource=resource, source_limit=True):
-            return describe_source_limit(state, evaluator.limits, proxy, name, resource)
+            return describe_source_limit(evaluator.limits, proxy, name, resource)
         case Insufficient(resource=resource, exceeds_nodes=True):
             return describe_oversized_request(state, proxy, name, resource)
         case Insufficient(resource=resource):
@@ -368,7 +274,6 @@ def _describe_shortage(
     state: State, evaluator: Evaluator, proxy: Proxy, name: str, resource: str
 ) -> StyledText:
     """Describe how much of a resource a pod requests, and the most that any node has free."""
-    proxy = resolve_runtime_class(state, proxy, name)
     free = get_free_capacity_by_node(state, evaluator, proxy, name, resource)
     summary = build_text(wait(f"not enough {resource}"))
     if not free:

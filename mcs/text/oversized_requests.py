@@ -17,13 +17,13 @@ from mcs.text.styled_text import StyledText, bad, build_text, node
 
 
 def describe_oversized_request(
-    state: State, proxy: Proxy, cluster: str, resource: str, new_nodes: Sequence[NodeState] = ()
+    state: State, pod: Proxy, cluster: str, resource: str, new_nodes: Sequence[NodeState] = ()
 ) -> StyledText:
     """Say that a cluster's nodes have none of a resource, or that the largest node is too small.
 
     `new_nodes` are eligible nodes that the cluster could add, and that count like existing nodes.
+    `pod` must be adapted to the cluster.
     """
-    pod = resolve_runtime_class(state, proxy, cluster)
     existing = _list_eligible_nodes(state, pod, cluster)
     nodes = [*existing, *new_nodes]
     sizes = {each.name: each.allocatable.get(resource, 0) for each in nodes}

@@ -24,10 +24,10 @@ _REASONS_ABOUT_NODES = (
 
 
 def describe_source_limit(
-    state: State, limits: SourceLimits, proxy: Proxy, target: str, resource: str
+    limits: SourceLimits, proxy: Proxy, target: str, resource: str
 ) -> StyledText:
     """Describe how much of its limit a source uses, and how much a pod or its gang requests."""
-    total = sum_gang_requests(state, proxy, target)
+    total = sum_gang_requests(limits.fleet, proxy, target)
     used = render(resource, limits.get_used(proxy.source, target)[resource])
     limit = render(resource, limits.get_limits(proxy.source)[target][resource])
     subject = "the gang" if total[PODS] > 1 else "the pod"
@@ -38,7 +38,7 @@ def describe_source_limit(
 
 
 def describe_closed_pools(state: State, proxy: Proxy, target: str, verdict: Verdict) -> str:
-    """Return a clause that names the closed node pools which could run a waiting pod, or ""."""
+    """Return a clause that names the closed node pools which could run an adapted pod, or ""."""
     if isinstance(verdict, Excluded) and verdict.reason not in _REASONS_ABOUT_NODES:
         return ""
     if verdict == Fits() and proxy.deferred is None:

@@ -137,6 +137,10 @@ class Constraint:
         """
         return (pods,)
 
+    def list_stage_rules(self, pods: EquivalenceClass) -> Iterable[str]:
+        """Return the names by which `mcs why` refers to the rules that produce the stages."""
+        return ()
+
     def count_allowed(self, pods: EquivalenceClass) -> Column | None:
         """Return how many more of these pods may run in each cluster, or None for no limit."""
         return None

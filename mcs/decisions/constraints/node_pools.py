@@ -11,7 +11,6 @@ from mcs.decisions.capacity.node_fit import fits_empty_node
 from mcs.decisions.capacity.priorities import get_priority_class_name
 from mcs.decisions.capacity.scale_up import list_unmet_priority_cutoffs
 from mcs.decisions.constraints.constraint import Constraint, FleetView, Hint
-from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.events.constraints import Requirement
 from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
@@ -87,9 +86,8 @@ def list_closed_pools(state: State, source: str) -> tuple[str, ...]:
 
 
 def list_closed_pools_that_fit(state: State, proxy: Proxy, target: str) -> Iterable[str]:
-    """Return the node pools of a target that could run a pod, but are closed to its source."""
+    """Return the pools of a target that could run an adapted pod, but are closed to its source."""
     rule = get_source_rule(state, target, proxy.source)
-    proxy = resolve_runtime_class(state, proxy, target)
     for (cluster, name), pool in sorted(state.inventory.prospects.pools.items()):
         if cluster == target and not rule.allows_scale_up(name):
             node = build_prospective_node(cluster, pool.seen, "")

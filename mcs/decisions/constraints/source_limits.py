@@ -15,12 +15,10 @@ import numpy as np
 from mcs.decisions.capacity.node_fit import MAX_REPLICAS
 from mcs.decisions.capacity.placed_pods import add_pod_requests
 from mcs.decisions.constraints.constraint import Constraint, FleetView, Hint, PodBooking
-from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.decisions.policies.candidates import Column
 from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
 from mcs.projections.proxy import Proxy
-from mcs.projections.state import State
 from mcs.projections.tenancy import get_source_rule
 from mcs.quantities import MAX_AMOUNT, PODS, Resources, render
 
@@ -177,7 +175,7 @@ class SourceLimits(Constraint):
         """Return a member's verdicts, changed for the targets whose limit keeps its gang out."""
         for target, limits in self.get_limits(proxy.source).items():
             if isinstance(verdicts[target], Fits | GroupTooLarge):
-                total = sum_gang_requests(self.state, proxy, target)
+                total = sum_gang_requests(self.fleet, proxy, target)
                 if name := _find_exceeded(limits, total, self.get_used(proxy.source, target)):
                     verdicts = verdicts | {target: Insufficient(resource=name, source_limit=True)}
         return verdicts
@@ -192,16 +190,17 @@ def _count_releases(fleet: FleetView, source: str, target: str) -> int:
     return fleet.running.placed.releases[source, target]
 
 
-def sum_gang_requests(state: State, proxy: Proxy, target: str) -> Counter[str]:
+def sum_gang_requests(fleet: FleetView, proxy: Proxy, target: str) -> Counter[str]:
     """Return the requests and the number of the pods that must be placed together with a pod."""
-    together = [proxy]
+    state, together = fleet.state, [proxy]
     if proxy.group is not None:
         members = state.backlog.queue.groups[proxy.group_key]
         if (count := members.size - len(members.served)) > 1:
             together = [state.backlog.proxies[uid] for *_, uid in members.waiting[:count]]
     total: Counter[str] = Counter()
     for each in together:
-        add_pod_requests(total, resolve_runtime_class(state, each, target).requests)
+        if (pods := state.backlog.queue.get_equivalence_class(each.uid)) is not None:
+            add_pod_requests(total, fleet.adapt(pods, target).requests)
     return total
 
 

@@ -119,6 +119,12 @@ class TopologyConstraint(Constraint):
             if clusters := allowed.intersection(*(scope.clusters for scope in combination)):
                 yield self._build_variant(pods, allowed - clusters, combination, preferences)
 
+    def list_stage_rules(self, pods: EquivalenceClass) -> Iterator[str]:
+        """Yield the kind and the topology key of each rule that applies to the pods."""
+        for rule, *_ in self._apply_rules(pods):
+            kind = "topology spread" if rule.kind == "spread" else f"pod {rule.kind}"
+            yield f"{kind} over {rule.key}"
+
     def book(self, booking: PodBooking) -> None:
         """Count a pod as a replica."""
         for key in self._list_keys(booking):

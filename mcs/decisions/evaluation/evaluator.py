@@ -138,6 +138,13 @@ class Evaluator:
         """Return the pods with the requests and node constraints that they have in a cluster."""
         return self._rules[pods].adapted.get(cluster, pods)
 
+    def adapt_proxy(self, proxy: Proxy, pods: EquivalenceClass, cluster: str) -> Proxy:
+        """Return a copy of a pod of this class, with the requests and constraints of `adapt`."""
+        adapted = self.adapt(pods, cluster)
+        return msgspec.structs.replace(
+            proxy, requests=adapted.requests, constraints=adapted.constraints, constraints_digest=""
+        )
+
     def list_variants(self, pods: EquivalenceClass) -> list[tuple[EquivalenceClass, PassFlags]]:
         """Return each distinct result of `adapt`, with the allowed clusters that produce it."""
         clusters, adapted = self._rules[pods].clusters, self._rules[pods].adapted
@@ -154,6 +161,11 @@ class Evaluator:
         for each in self._rules[pods].constraints:
             stages = chain.from_iterable(map(each.list_stages, stages))
         return stages
+
+    def list_stage_rules(self, pods: EquivalenceClass) -> list[str]:
+        """Return the names of the rules that produce the stages of the pods."""
+        constraints = self._rules[pods].constraints
+        return [name for each in constraints for name in each.list_stage_rules(pods)]
 
     def get_widest_stage(self, pods: EquivalenceClass) -> EquivalenceClass:
         """Return the last stage of the pods, or a variant without clusters if there is no stage."""

@@ -78,6 +78,11 @@ class GangOutcome(NamedTuple):
     conflicts: Sequence[tuple[str, NodeChoice]] = ()
     is_provisional: bool = False
 
+    def to_follower_outcome(self, members: GroupMembers) -> GangOutcome:
+        """Return the result for the waiting members that are not among `places`."""
+        target = next(iter(self.places.values())).target
+        return GangOutcome(group_cluster="" if members.may_span_clusters else target)
+
 
 def place_group(
     state: State, evaluator: Evaluator, preemption: PreemptionPlanner, gang: GroupKey

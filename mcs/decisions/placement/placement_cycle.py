@@ -39,6 +39,7 @@ from mcs.decisions.queue.active_queue import ActiveQueue, Turn
 from mcs.decisions.queue.reviews import get_review_window
 from mcs.decisions.reservations.demand import Demand
 from mcs.decisions.reservations.planner import ReservationPlanner
+from mcs.projections.equivalence import EquivalenceClass
 
 MAX_WORK: Final = 1000
 """The `Evaluator.work` for placed pods after which a cycle ends, which is about 0.1 s."""
@@ -108,6 +109,10 @@ class PlacementCycle:
     def list_refusals(self) -> list[Refusal]:
         """Return the refusals that have reasons to report. Call `take_turns` first."""
         return [each for each in self._wakeups.lot.refusals.values() if not each.is_silent]
+
+    def is_postponed(self, pods: EquivalenceClass) -> bool:
+        """Return whether a class gets another turn after the pods of other namespaces."""
+        return any(turn.pods is pods for turn in self._shares.postponed)
 
     @cached_property
     def _wakeups(self) -> Wakeups:

@@ -87,22 +87,27 @@ class Placer:
         return self._place(turn, proxy, choice)
 
     def choose(self, pods: EquivalenceClass, proxy: Proxy) -> NodeChoice | None:
-        """Choose a node by free capacity, preemption or scale-up, in the first stage that fits."""
+        """Choose a node in the first stage that fits."""
         evaluator = self._evaluator
         for stage in self.list_stages(pods) if pods.key.tried else evaluator.list_stages(pods):
             if stage.constraints is not pods.constraints:
                 # Each such stage is built anew for every pod, and has its own eligible nodes.
                 evaluator.work += len(evaluator.clusters) // _CLUSTERS_PER_UNIT_OF_WORK
-            choice = evaluator.choose(stage) or self.preemption.choose(stage)
-            # If the source's autoscaler is already adding a node, no other cluster may add one.
-            may_grow = choice is None and not proxy.awaits_node and evaluator.prospective
-            if may_grow and may_scale_up(self._state, proxy):
-                choice = evaluator.choose(stage, grows=True)
-            if choice is None and proxy.group is not None:
-                choice = choose_source_without_node(self._state, evaluator, stage, proxy)
-            if choice is not None:
+            if (choice := self.choose_in_stage(stage, proxy)) is not None:
                 return choice
         return None
+
+    def choose_in_stage(self, stage: EquivalenceClass, proxy: Proxy) -> NodeChoice | None:
+        """Choose a node by free capacity, by preemption or by scale-up, in that order."""
+        evaluator = self._evaluator
+        choice = evaluator.choose(stage) or self.preemption.choose(stage)
+        # If the source's autoscaler is already adding a node, no other cluster may add one.
+        may_grow = choice is None and not proxy.awaits_node and evaluator.prospective
+        if may_grow and may_scale_up(self._state, proxy):
+            choice = evaluator.choose(stage, grows=True)
+        if choice is None and proxy.group is not None:
+            choice = choose_source_without_node(self._state, evaluator, stage, proxy)
+        return choice
 
     def list_stages(self, pods: EquivalenceClass) -> Iterable[EquivalenceClass]:
         """Return the variants of a class in the order of their attempts, untried clusters first."""
@@ -121,7 +126,7 @@ class Placer:
     def _try_member(self, turn: Turn, proxy: Proxy) -> Attempt | None:
         key, bookings = proxy.group_key, self._evaluator.booking_count
         is_first = key not in self.groups
-        outcome = self._place_group(key) if is_first else self.groups[key]
+        outcome = self.place_group(key) if is_first else self.groups[key]
         if not isinstance(outcome, GangOutcome):
             return outcome
         self.groups[key] = outcome
@@ -139,8 +144,7 @@ class Placer:
                     self._evaluator.reserved.placed_gangs.add(members)
                     self._queue.enqueue_next_pod(turn)
                 return Attempt(outcome.places if is_first else {})
-            target = next(iter(outcome.places.values())).target
-            outcome = GangOutcome(group_cluster="" if members.may_span_clusters else target)
+            outcome = outcome.to_follower_outcome(members)
         pods, cluster = turn.pods, outcome.group_cluster
         variant = pin_follower(self._evaluator, pods, proxy, cluster)
         has_tried_nodes = self._evaluator.booking_count > bookings
@@ -164,17 +168,20 @@ class Placer:
             self.groups[key] = GangOutcome(group_cluster=choice.target)
         return attempt
 
-    def _place_group(self, key: GroupKey) -> GangOutcome | Attempt | None:
+    def evaluate_group(self, key: GroupKey) -> GangOutcome:
+        """Evaluate a gang or an inferred group, and book nodes for its members if it fits."""
+        members = self._state.backlog.queue.groups[key]
+        if members.is_inferred:
+            return place_inferred_group(self._state, self._evaluator, self.preemption, members)
+        return place_group(self._state, self._evaluator, self.preemption, key)
+
+    def place_group(self, key: GroupKey) -> GangOutcome | Attempt | None:
         """Evaluate a group, and place it if it fits.
 
         If the group fits but cannot be placed in this turn, return the result for `try_pod`.
         """
-        state, evaluator, budget = self._state, self._evaluator, self._budget
-        members = state.backlog.queue.groups[key]
-        if members.is_inferred:
-            outcome = place_inferred_group(state, evaluator, self.preemption, members)
-        else:
-            outcome = place_group(state, evaluator, self.preemption, key)
+        state, budget = self._state, self._budget
+        members, outcome = state.backlog.queue.groups[key], self.evaluate_group(key)
         booked = [
             (state.backlog.proxies[uid], pods, choice)
             for uid, choice in outcome.places.items()

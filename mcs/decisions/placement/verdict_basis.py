@@ -1,7 +1,8 @@
 """Finds the facts and bookings on which a cluster's verdict is based, for `mcs why`.
 
 A fact is identified by a tuple such as `("node", "c1", "n1")`. The module `fact_sources` finds the
-latest message about each fact.
+latest message about each fact. Every pod must already be adapted to the cluster (see
+`Evaluator.adapt_proxy`).
 """
 
 from __future__ import annotations
@@ -9,10 +10,16 @@ from __future__ import annotations
 import msgspec
 
 from mcs.decisions.capacity.node_fit import find_node_exclusion
-from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.decisions.evaluation.evaluator import Evaluator
-from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
-from mcs.names import format_placement_id
+from mcs.events.decisions import (
+    Excluded,
+    Exclusion,
+    Fits,
+    GroupTooLarge,
+    Insufficient,
+    PodPlaced,
+    Verdict,
+)
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
@@ -46,19 +53,20 @@ class FactsBehindVerdict(msgspec.Struct, frozen=True):
 
 
 def find_facts_behind_verdict(
-    state: State, evaluator: Evaluator, proxy: Proxy, cluster: str, verdict: Verdict
+    evaluator: Evaluator, proxy: Proxy, cluster: str, verdict: Verdict, fitting_node: str
 ) -> FactsBehindVerdict:
     """Return the facts and earlier bookings that explain a cluster's verdict on a pod.
 
     The bookings of the current cycle are not included.
     """
+    state = evaluator.state
     match verdict:
         case Insufficient(source_limit=True):
             return FactsBehindVerdict((("proxy", proxy.uid),), ())
         case Excluded():
             return FactsBehindVerdict(_list_exclusion_facts(state, proxy, cluster, verdict), ())
         case Fits() | GroupTooLarge():
-            node = evaluator.compute_cluster_fit(proxy, cluster).node
+            node = fitting_node
         case Insufficient(resource=resource):
             node = find_node_with_most_free_capacity(state, evaluator, proxy, cluster, resource)
     used = [
@@ -69,14 +77,14 @@ def find_facts_behind_verdict(
     return FactsBehindVerdict((("node", cluster, node), *used), _list_bookings(state, cluster))
 
 
-def build_booking_for_pod_ahead(proxy: Proxy, node: str) -> Booking:
+def build_booking_for_pod_ahead(placed: PodPlaced) -> Booking:
     """Return the booking that a pod further ahead in the queue will make on a node."""
     return Booking(
-        placement=format_placement_id(proxy.uid, proxy.attempts + 1),
-        namespace=proxy.namespace,
-        name=proxy.name,
-        node=node,
-        requests=proxy.requests,
+        placement=placed.placement,
+        namespace=placed.namespace,
+        name=placed.name,
+        node=placed.node,
+        requests=placed.requests,
         ahead=True,
     )
 
@@ -96,7 +104,6 @@ def get_free_capacity_by_node(
     state: State, evaluator: Evaluator, proxy: Proxy, cluster: str, resource: str
 ) -> dict[str, int]:
     """Return the free amount of a resource on each eligible node."""
-    proxy = resolve_runtime_class(state, proxy, cluster)
     return {
         name: node.allocatable.get(resource, 0)
         - evaluator.scores.get_used_resources(cluster, name).get(resource, 0)
@@ -142,7 +149,6 @@ def _list_exclusion_facts(
     if excluded.reason is Exclusion.BACKOFF:
         tried = [each for each in state.ledger.list_attempts(proxy.uid) if each.target == cluster]
         return (("charge", tried[-1].id),) if tried else ()
-    proxy = resolve_runtime_class(state, proxy, cluster)
     nodes = [
         ("node", cluster, name)
         for name, node in state.inventory.nodes.get(cluster, {}).items()

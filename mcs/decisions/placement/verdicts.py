@@ -32,14 +32,21 @@ _DEPENDING_ON_NODES: Final = frozenset(
 
 def compute_verdicts(evaluator: Evaluator, refusal: Refusal) -> VerdictsByCluster:
     """Return each cluster's verdict on a refused pod, without the flag `reserved`."""
+    verdicts = compute_own_verdicts(evaluator, refusal)
+    if refusal.pods.key.group:
+        first = evaluator.state.backlog.proxies[refusal.pods.orders[0][2]]
+        verdicts = mark_group_too_large(evaluator.limits.add_group_verdicts(first, verdicts))
+    return verdicts
+
+
+def compute_own_verdicts(evaluator: Evaluator, refusal: Refusal) -> VerdictsByCluster:
+    """Return each cluster's verdict on a pod, regardless of the room for the rest of its group."""
     state, pods = evaluator.state, refusal.pods
     evaluator.reserved.honor_reservations_ahead_of(refusal.proxy)
     verdicts = _refine(evaluator, refusal, evaluator.get_verdicts(refusal.variant))
     first = state.backlog.proxies[pods.orders[0][2]]
     if pods.key.blocked:
         verdicts = exclude_too_small_clusters(state, first, verdicts)
-    if pods.key.group:
-        verdicts = mark_group_too_large(evaluator.limits.add_group_verdicts(first, verdicts))
     return verdicts
 
 

@@ -18,9 +18,7 @@ from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
 from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.decisions.cycle import warm_up_caches
-from mcs.decisions.evaluation.evaluator import Evaluator
-from mcs.decisions.groups.gang_placement import choose_group_cluster
-from mcs.decisions.groups.gang_scheduling import GangOutcome, list_active_placements
+from mcs.decisions.explanation import TrialCycle
 from mcs.decisions.placement.pod_decisions import build_pod_placed
 from mcs.events import subjects
 from mcs.events.decisions import Excluded, Exclusion, Insufficient, PodPlaced
@@ -126,9 +124,9 @@ class _DryRun:
         )
 
     @cached_property
-    def _selector(self) -> Evaluator:
-        """The cluster selector that computes verdicts after the dry run has placed its pods."""
-        return Evaluator(self._state, is_private=True)
+    def _trial(self) -> TrialCycle:
+        """The cycle that computes verdicts after the dry run has placed its pods."""
+        return TrialCycle(self._state)
 
     def place_pods(self) -> None:
         """Submit all pods, and record where they would start."""
@@ -170,11 +168,7 @@ class _DryRun:
         verdicts = tuple(
             obstacles.verdicts.get(row.cluster) or self._name_conflict(row)
             for row in explain_verdicts(
-                self._state,
-                self._selector,
-                proxy,
-                self._evaluate_group(proxy),
-                own_namespace_only=self._own_namespace_only,
+                self._trial, proxy, own_namespace_only=self._own_namespace_only
             )
             if new.is_elected or row.cluster == self._source
         )
@@ -182,7 +176,7 @@ class _DryRun:
             result,
             verdicts=verdicts,
             impossible_clusters=frozenset(obstacles.verdicts),
-            group=proxy.deferred_group,
+            group=self._state.backlog.get_group_verdict(proxy),
             could_ever_run=obstacles.could_ever_run,
             oversized_group=obstacles.oversized_group,
             suggested_requests=suggest_smaller_requests(self._state, new, proxy, verdicts)
@@ -267,21 +261,6 @@ class _DryRun:
         room, _ = count_replicas(proxy.requests, node, inventory.get_used(self._source, name))
         is_excluded = find_node_exclusion(proxy.constraints, assume_healthy(node))
         return name if room and not is_excluded else ""
-
-    def _evaluate_group(self, proxy: Proxy) -> GangOutcome | None:
-        """Return the outcome for a waiting pod's group, including the cluster in which it runs.
-
-        The result is None if the pod has no group, or if the scheduler has already recorded a
-        verdict on the group.
-        """
-        if proxy.group is None or proxy.deferred_group is not None:
-            return None
-        members = self._state.backlog.queue.groups[proxy.group_key]
-        cluster = choose_group_cluster(
-            Counter(each.target for each in list_active_placements(self._state, members))
-        )
-        # The scheduling cycles have left the pod waiting, so the rest of its group does not fit.
-        return GangOutcome(fits=False, group_cluster="" if members.may_span_clusters else cluster)
 
     def _name_conflict(self, row: ClusterVerdict) -> ClusterVerdict:
         """Replace a verdict about a slot (see `node_slots`) with one that names the conflict."""

@@ -14,7 +14,6 @@ import msgspec
 
 from mcs.accelerators import is_accelerator
 from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
-from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.groups.gang_capacity import FreeGangCapacity
 from mcs.decisions.groups.gang_scheduling import book_members
@@ -135,8 +134,8 @@ class EmptyFederation:
         *,
         spread: bool,
     ) -> PermanentObstacles:
-        selector = Evaluator(self._empty)
-        verdicts, targets = selector.get_verdicts(own), set(selector.clusters)
+        evaluator = Evaluator(self._empty)
+        verdicts, targets = evaluator.get_verdicts(own), set(evaluator.clusters)
         if self._own_namespace_only:
             verdicts = {
                 name: restrict_verdict_to_namespace(each) for name, each in verdicts.items()
@@ -147,17 +146,19 @@ class EmptyFederation:
             if verdict == Excluded(reason=Exclusion.CAPACITY_UNKNOWN)
         }
         rows, suitable = {}, []
+        adapted = {name: evaluator.adapt_proxy(proxy, own, name) for name in verdicts}
         capacity, allowed = (
-            FreeGangCapacity(selector, grows=True),
-            set(compress(selector.clusters, selector.get_open_flags(own))),
+            FreeGangCapacity(evaluator, grows=True),
+            set(compress(evaluator.clusters, evaluator.get_open_flags(own))),
         )
         for name in sorted(verdicts.keys() - unknown):
             if name not in allowed:
-                rows[name] = _build_row(name, verdicts[name])
+                rows[name] = _build_row(adapted[name], name, verdicts[name])
             elif capacity.count_replicas(own, name) <= 0:
-                rows[name] = self._explain_pod(proxy, name, verdicts[name])
+                rows[name] = self._explain_pod(adapted[name], name, verdicts[name])
             elif key := self._find_missing_topology_key(own, name):
-                rows[name] = _build_row(name, Excluded(reason=Exclusion.POD_TOPOLOGY, detail=key))
+                excluded = Excluded(reason=Exclusion.POD_TOPOLOGY, detail=key)
+                rows[name] = _build_row(adapted[name], name, excluded)
             else:
                 suitable.append(name)
         too_small = []
@@ -165,7 +166,9 @@ class EmptyFederation:
             too_small = [] if self._fits(group, set(), spread=True) else suitable
         elif len(group) > 1:
             too_small = [name for name in suitable if not self._fits(group, targets - {name})]
-        rows |= {name: self._explain_group(own, name, len(group)) for name in too_small}
+        rows |= {
+            name: self._explain_group(adapted[name], own, name, len(group)) for name in too_small
+        }
         could_ever_run = bool(unknown) or len(too_small) < len(suitable)
         is_oversized = bool(too_small) and not could_ever_run
         return PermanentObstacles(rows, could_ever_run, len(group) if is_oversized else 0)
@@ -173,10 +176,10 @@ class EmptyFederation:
     def _fits(
         self, classes: Sequence[EquivalenceClass], excluded: set[str], *, spread: bool = False
     ) -> bool:
-        # Use a new selector, so that the bookings of earlier attempts do not count.
-        selector = Evaluator(self._empty)
-        capacity = FreeGangCapacity(selector, grows=True)
-        return book_members(selector, classes, excluded, capacity, spread=spread) is not None
+        # Use a new evaluator, so that the bookings of earlier attempts do not count.
+        evaluator = Evaluator(self._empty)
+        capacity = FreeGangCapacity(evaluator, grows=True)
+        return book_members(evaluator, classes, excluded, capacity, spread=spread) is not None
 
     def _find_missing_topology_key(self, pods: EquivalenceClass, cluster: str) -> str:
         """Return a topology key that the pods require but that no node in a cluster has, or ""."""
@@ -191,22 +194,27 @@ class EmptyFederation:
         )
         return next((key for key in keys if not any(key in node.labels for node in nodes)), "")
 
-    def _explain_group(self, pods: EquivalenceClass, cluster: str, size: int) -> ClusterVerdict:
-        selector = Evaluator(self._empty)
-        count = FreeGangCapacity(selector, grows=True).count_replicas(pods, cluster)
-        allowed, resource = selector.limits.count_replicas(pods.key.source, cluster, pods.requests)
+    def _explain_group(
+        self, pod: Proxy, pods: EquivalenceClass, cluster: str, size: int
+    ) -> ClusterVerdict:
+        evaluator = Evaluator(self._empty)
+        count = FreeGangCapacity(evaluator, grows=True).count_replicas(pods, cluster)
+        others = evaluator.count_allowed(pods, ignored=evaluator.limits)
+        count = min(count, int(others[evaluator.clusters.index(cluster)]))
+        allowed, resource = evaluator.limits.count_replicas(pod.source, cluster, pod.requests)
         if allowed < min(count, size):
             verdict = Insufficient(resource=resource, source_limit=True)
-            return _build_row(cluster, verdict, f": the limit allows {allowed} such pods")
+            return _build_row(pod, cluster, verdict, f": the limit allows {allowed} such pods")
         detail = f": even when empty, it fits {count} such pod{'s' * (count != 1)}"
         words = build_text(bad(f"too small for the group of {size} pods"), detail * (count < size))
-        return ClusterVerdict(cluster=cluster, verdict=GroupTooLarge(), score=0, words=words)
+        return ClusterVerdict(
+            cluster=cluster, verdict=GroupTooLarge(), adapted=pod, score=0, words=words
+        )
 
-    def _explain_pod(self, proxy: Proxy, cluster: str, verdict: Verdict) -> ClusterVerdict:
-        """Explain why a pod fits on none of the nodes that a cluster has or can add."""
+    def _explain_pod(self, pod: Proxy, cluster: str, verdict: Verdict) -> ClusterVerdict:
+        """Explain why an adapted pod fits on none of the nodes that a cluster has or can add."""
         empty = self._empty
-        pod = resolve_runtime_class(empty, proxy, cluster)
-        rule = get_source_rule(empty, cluster, proxy.source)
+        rule = get_source_rule(empty, cluster, pod.source)
         new_nodes = [
             build_prospective_node(cluster, pool.seen, f"a new node in pool {name}")
             for (owner, name), pool in empty.inventory.prospects.pools.items()
@@ -216,20 +224,20 @@ class EmptyFederation:
         exclusions = [(node, find_node_exclusion(pod.constraints, node)) for node in nodes]
         eligible = [node for node, exclusion in exclusions if exclusion is None]
         large = [why for node, why in exclusions if count_replicas(pod.requests, node, {})[0]]
-        closed_pools = describe_closed_pools(empty, proxy, cluster, verdict)
+        closed_pools = describe_closed_pools(empty, pod, cluster, verdict)
         if not eligible or None in large:
-            return _build_row(cluster, verdict, closed_pools)
+            return _build_row(pod, cluster, verdict, closed_pools)
         resource = _find_exceeded_resource(pod.requests, eligible)
         addable = [node for node in eligible if node in new_nodes]
         words = build_text(
-            describe_oversized_request(empty, proxy, cluster, resource, addable),
+            describe_oversized_request(empty, pod, cluster, resource, addable),
             f"; large enough nodes are excluded: {format_verdict(large[0])}"
             if large and large[0]
             else "",
             closed_pools,
         )
         verdict = Insufficient(resource=resource, exceeds_nodes=True)
-        return ClusterVerdict(cluster=cluster, verdict=verdict, score=0, words=words)
+        return ClusterVerdict(cluster=cluster, verdict=verdict, adapted=pod, score=0, words=words)
 
 
 def _find_exceeded_resource(requests: Resources, nodes: Sequence[NodeState]) -> str:
@@ -246,6 +254,6 @@ def _find_exceeded_resource(requests: Resources, nodes: Sequence[NodeState]) -> 
     )
 
 
-def _build_row(cluster: str, verdict: Verdict, detail: str = "") -> ClusterVerdict:
+def _build_row(pod: Proxy, cluster: str, verdict: Verdict, detail: str = "") -> ClusterVerdict:
     words = build_text(bad(format_verdict(verdict)), detail)
-    return ClusterVerdict(cluster=cluster, verdict=verdict, score=0, words=words)
+    return ClusterVerdict(cluster=cluster, verdict=verdict, adapted=pod, score=0, words=words)

@@ -35,19 +35,19 @@ def suggest_smaller_requests(
     lacking = _list_reducible_resources(state, new, proxy, verdicts)
     if not lacking:
         return None
-    selector = Evaluator(state, is_private=True)
-    selector.reserved.honor_reservations_ahead_of(proxy)
+    evaluator = Evaluator(state, is_private=True)
+    evaluator.reserved.honor_reservations_ahead_of(proxy)
     # The dry run has already booked capacity for some of these pods. Cancel those bookings, so that
     # the suggestion can use that capacity too.
     booked = state.backlog.queue.compute_equivalence_class(proxy)
     for start in new.starts.values():
-        selector.unbook(booked, NodeChoice(start.cluster, start.node))
+        evaluator.unbook(booked, NodeChoice(start.cluster, start.node))
 
     def is_too_large(requests: Resources) -> bool:
         pods = state.backlog.queue.compute_equivalence_class(
             msgspec.structs.replace(proxy, requests=proxy.requests | requests)
         )
-        free: list[int] = selector.count_placeable(pods).tolist()
+        free: list[int] = evaluator.count_placeable(pods).tolist()
         may_spread = proxy.group is None or proxy.group.spread
         return (sum(free) if may_spread else max(free, default=0)) < len(new.pods)
 
@@ -70,7 +70,7 @@ def _list_reducible_resources(
     """Return the resources whose requests are worth reducing."""
     # A suggestion counts only capacity, so it could be wrong for pods that have further conditions.
     has_rules = any(not rule.weight for rule in proxy.constraints.topology)
-    if new.caveats or new.nodes or has_rules or proxy.deferred_group is not None:
+    if new.caveats or new.nodes or has_rules or state.backlog.get_group_verdict(proxy) is not None:
         return []
     if proxy.group is None:
         lacking = {

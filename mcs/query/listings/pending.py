@@ -10,6 +10,7 @@ from enum import IntEnum
 from typing import Final, NamedTuple, assert_never
 from weakref import WeakKeyDictionary
 
+from mcs.decisions.queue.order import create_queue
 from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
 from mcs.lifecycle.reason_text import NO_CLUSTER, format_group_verdict, format_reason
 from mcs.projections.proxy import Proxy
@@ -78,7 +79,7 @@ _summaries: Final[WeakKeyDictionary[State, dict[str, tuple[object, str]]]] = Wea
 
 def list_waiting_proxies(state: State) -> list[Proxy]:
     """Return the waiting proxies in queue order, then the proxies with scheduling gates."""
-    queue = [state.backlog.proxies[uid] for _, _, uid in state.backlog.queue.waiting]
+    queue = [state.backlog.proxies[uid] for uid in create_queue(state).list_uids()]
     gated = [proxy for proxy in state.backlog.proxies.values() if proxy.gated]
     return [*queue, *sorted(gated, key=lambda proxy: proxy.queue_sort_key)]
 

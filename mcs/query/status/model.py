@@ -16,10 +16,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from mcs.decisions.evaluation.evaluator import Evaluator
-from mcs.decisions.groups.gang_scheduling import GangOutcome
+from mcs.decisions.explanation import TrialCycle
 from mcs.events.checkpoints import Checkpoint
-from mcs.events.decisions import GroupTooLarge, Policy, Verdict
+from mcs.events.decisions import Policy, Verdict
 from mcs.events.forecasts import Forecast
 from mcs.projections.membership import ClusterMember
 from mcs.projections.proxy import Proxy
@@ -315,7 +314,7 @@ def sum_target_capacity(state: State) -> Resources:
 def _build_waiting_pods(
     state: State, forecasts: Mapping[str, Forecast], wanted: StatusFilter, max_explained: int
 ) -> tuple[WaitingPod, ...]:
-    selector = Evaluator(state, is_private=True)
+    trial = TrialCycle(state)
     summarize = create_pending_summarizer(state)
     proxies = (each for each in list_waiting_proxies(state) if wanted.includes(each.namespace))
     rows = []
@@ -323,10 +322,7 @@ def _build_waiting_pods(
         verdicts: dict[str, Verdict] = state.backlog.get_recorded_verdicts(proxy)
         reasons: dict[str, str] = {}
         if number < max_explained and not proxy.blocking_scheduling_gates:
-            # Evaluating every gang would be slow, so reuse the verdicts of the last deferral.
-            is_too_large = any(isinstance(each, GroupTooLarge) for each in verdicts.values())
-            gang = GangOutcome(fits=False) if is_too_large else None
-            explained = explain_verdicts(state, selector, proxy, gang)
+            explained = explain_verdicts(trial, proxy)
             verdicts = {row.cluster: row.verdict for row in explained}
             reasons = {row.cluster: to_plain_text(row.words) for row in explained}
         row = _build_waiting_pod(proxy, reasons, verdicts)

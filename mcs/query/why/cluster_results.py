@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from mcs.decisions.capacity.node_fit import fits_empty_node
-from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.events.decisions import Excluded, Exclusion, Fits, Insufficient, Verdict
 from mcs.lifecycle.local_wait import is_lasting_exclusion
 from mcs.planning.ask.empty_federation import assume_healthy
@@ -56,7 +55,7 @@ def classify_clusters(
 ) -> list[ClassifiedVerdict]:
     """Classify each cluster's verdict on a waiting pod, in the order of `sort_clusters`."""
     verdicts = correct_older_verdicts(state, proxy, {row.cluster: row.verdict for row in rows})
-    return sort_clusters([_classify(state, proxy, row, verdicts[row.cluster]) for row in rows])
+    return sort_clusters([_classify(state, row, verdicts[row.cluster]) for row in rows])
 
 
 def sort_clusters(clusters: Sequence[ClassifiedVerdict]) -> list[ClassifiedVerdict]:
@@ -85,9 +84,7 @@ def _compute_lacking_share(node: SuitableNode) -> float:
     return max(shares, default=0.0)
 
 
-def _classify(
-    state: State, proxy: Proxy, row: ClusterVerdict, verdict: Verdict
-) -> ClassifiedVerdict:
+def _classify(state: State, row: ClusterVerdict, verdict: Verdict) -> ClassifiedVerdict:
     text = to_plain_text(row.words)
     match verdict:
         case Fits():
@@ -99,12 +96,12 @@ def _classify(
         case Insufficient(source_limit=True):
             return ClassifiedVerdict(row, ClusterResult.OVER_LIMIT, text)
         case Insufficient(exceeds_nodes=True):
-            if _would_fit_if_nodes_were_healthy(state, proxy, row.cluster):
+            if _would_fit_if_nodes_were_healthy(state, row.adapted, row.cluster):
                 text = "the nodes that are large enough are cordoned or not ready"
                 return ClassifiedVerdict(row, ClusterResult.UNAVAILABLE, text)
             return ClassifiedVerdict(row, ClusterResult.TOO_SMALL, text)
         case _:
-            nodes = list_suitable_nodes(state, proxy, row.cluster)
+            nodes = list_suitable_nodes(state, row.adapted, row.cluster)
             reserved = {(each.cluster, each.name) for event in row.blocking for each in event.nodes}
             # Report the cluster as Reserved only if a reserved node has enough free capacity for
             # the pod. Otherwise, the pod would wait even without the reservation, so report Full.
@@ -115,8 +112,7 @@ def _classify(
             return ClassifiedVerdict(row, ClusterResult.FULL, text, nodes)
 
 
-def _would_fit_if_nodes_were_healthy(state: State, proxy: Proxy, cluster: str) -> bool:
-    pod = resolve_runtime_class(state, proxy, cluster)
+def _would_fit_if_nodes_were_healthy(state: State, pod: Proxy, cluster: str) -> bool:
     return any(
         fits_empty_node(pod.requests, pod.constraints, assume_healthy(node))
         for node in state.inventory.nodes.get(cluster, {}).values()

@@ -13,7 +13,6 @@ import msgspec
 from rich.console import Group, RenderableType
 
 from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion, fits_empty_node
-from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.events.decisions import Excluded, Verdict
 from mcs.projections.placement import Placement
@@ -35,11 +34,13 @@ class PlacementOptions(msgspec.Struct, frozen=True):
         verdicts: Each cluster's verdict on the pod.
         fitting_nodes: The names of the nodes on which the pod fits, by cluster.
         placed: The ids of the placements that held capacity in that state.
+        adapted: The pod with the requests and node constraints that it has in each cluster.
     """
 
     verdicts: Mapping[str, Verdict]
     fitting_nodes: Mapping[str, frozenset[str]]
     placed: frozenset[str]
+    adapted: Mapping[str, Proxy]
 
 
 class NamespaceOccupyingNodes(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,23 +85,25 @@ class ClusterFitChange(msgspec.Struct, frozen=True, kw_only=True):
 
 def find_placement_options(state: State, proxy: Proxy) -> PlacementOptions:
     """Find where a pod would fit in a state if no other pod were waiting."""
-    resolved = {name: resolve_runtime_class(state, proxy, name) for name in state.inventory.nodes}
+    verdicts: Mapping[str, Verdict] = {}
+    adapted = dict.fromkeys(state.inventory.nodes, proxy)
+    if proxy.source in state.membership.members:
+        evaluator = Evaluator(state, is_private=True)
+        pods = state.backlog.queue.compute_equivalence_class(proxy)
+        verdicts = evaluator.get_verdicts(pods)
+        adapted = {name: evaluator.adapt_proxy(proxy, pods, name) for name in adapted}
     fitting_nodes = {
         name: frozenset(
             node.name
             for node in nodes.values()
-            if not find_node_exclusion(resolved[name].constraints, node)
+            if not find_node_exclusion(adapted[name].constraints, node)
             and count_replicas(
-                resolved[name].requests, node, state.inventory.get_used(name, node.name)
+                adapted[name].requests, node, state.inventory.get_used(name, node.name)
             )[0]
         )
         for name, nodes in state.inventory.nodes.items()
     }
-    verdicts: Mapping[str, Verdict] = {}
-    if proxy.source in state.membership.members:
-        pods = state.backlog.queue.compute_equivalence_class(proxy)
-        verdicts = Evaluator(state, is_private=True).get_verdicts(pods)
-    return PlacementOptions(verdicts, fitting_nodes, frozenset(state.inventory.placed))
+    return PlacementOptions(verdicts, fitting_nodes, frozenset(state.inventory.placed), adapted)
 
 
 def compare_placement_options(
@@ -119,7 +122,7 @@ def compare_placement_options(
     for name in sorted(before.verdicts.keys() | now.verdicts.keys()):
         had, has = (each.fitting_nodes.get(name, frozenset()) for each in (before, now))
         nodes = state.inventory.nodes.get(name, {})
-        pod = resolve_runtime_class(state, proxy, name)
+        pod = now.adapted.get(name, proxy)
         occupied = {
             node
             for node in had - has

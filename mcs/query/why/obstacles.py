@@ -12,7 +12,6 @@ import msgspec
 
 from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
 from mcs.decisions.capacity.scale_up import may_scale_up
-from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.events.decisions import (
     Excluded,
     Exclusion,
@@ -160,10 +159,11 @@ class PendingPodDiagnosis:
         if proxy.group is None or self._members is None:
             return None
         gang = f"Its gang {proxy.group.name}"
-        if isinstance(proxy.deferred_group, GroupExceedsCycleBudget):
+        verdict = self._state.backlog.get_group_verdict(proxy)
+        if isinstance(verdict, GroupExceedsCycleBudget):
             return Obstacle(f"{gang} is too large to be placed at once.", ("Use a smaller gang.",))
         ready = len(self._members.waiting) + len(self._members.served)
-        if proxy.deferred_group is None and ready >= size:
+        if verdict is None and ready >= size:
             return None
         count = f", and only {ready} can be placed so far" if ready < size else ""
         return Obstacle(
@@ -186,9 +186,8 @@ class PendingPodDiagnosis:
             return _explain_oversized_request(self._proxy, nodes)
         cluster = (large_enough or allowed or self._clusters)[0]
         permanent = self._permanent.verdicts.get(cluster.name, cluster.row)
-        pod = resolve_runtime_class(self._state, self._proxy, cluster.name)
         exclusions = (
-            find_node_exclusion(pod.constraints, assume_healthy(node))
+            find_node_exclusion(cluster.row.adapted.constraints, assume_healthy(node))
             for node in self._list_large_nodes(cluster)
         )
         cause = permanent.verdict
@@ -273,7 +272,7 @@ class PendingPodDiagnosis:
 
     def _list_large_nodes(self, cluster: ClassifiedVerdict) -> list[NodeState]:
         """Return the nodes that are large enough for the pod, ignoring taints and selectors."""
-        requests = resolve_runtime_class(self._state, self._proxy, cluster.name).requests
+        requests = cluster.row.adapted.requests
         nodes = self._list_nodes(cluster.name)
         return [node for node in nodes if count_replicas(requests, node, {})[0]]
 

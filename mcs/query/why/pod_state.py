@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from mcs.decisions.evaluation.evaluator import Evaluator
+from mcs.decisions.explanation import TrialCycle, can_evaluate
+from mcs.decisions.queue.order import create_queue
 from mcs.lifecycle.local_wait import is_lasting_exclusion
 from mcs.lifecycle.reason_text import format_pool
 from mcs.lifecycle.user_messages import format_delegate_blocker
@@ -12,9 +13,6 @@ from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.query.status.stuck_pods import get_unreachable_reason
 from mcs.text.amounts import format_duration
-from mcs.text.cluster_verdicts import (
-    judge_follower,
-)
 from mcs.text.observation_text import style_phase
 from mcs.text.styled_text import (
     StyledText,
@@ -57,7 +55,7 @@ def _describe_unplaced(state: State, proxy: Proxy) -> StyledText:
     if gates := proxy.blocking_scheduling_gates:
         return build_text(wait(f"it is gated by {', '.join(gates)}"))
     if proxy.is_awaiting_placement:
-        ahead = [entry[2] for entry in state.backlog.queue.waiting].index(proxy.uid)
+        ahead = create_queue(state).list_uids().index(proxy.uid)
         others = f", behind {ahead} other{'s' if ahead > 1 else ''}" if ahead else ""
         scale_up = ", and its own cluster is adding a node for it" if proxy.awaits_node else ""
         group = describe_inferred_group(state, proxy)
@@ -67,16 +65,14 @@ def _describe_unplaced(state: State, proxy: Proxy) -> StyledText:
 
 def describe_inferred_group(state: State, proxy: Proxy) -> tuple[TextPiece, ...]:
     """Return the part of a sentence that says where a waiting pod's inferred group is, if any."""
-    pods = state.backlog.queue.get_equivalence_class(proxy.uid)
-    is_known = proxy.source in state.membership.members
-    if pods is None or not is_known or proxy.group is None or not proxy.group.inferred:
+    if not can_evaluate(state, proxy.uid) or proxy.group is None or not proxy.group.inferred:
         return ()
     name = proxy.group.name
-    pinned, verdicts = judge_follower(state, Evaluator(state, is_private=True), proxy, pods)
-    if not pinned.key.led:
+    _, pinned, group, clusters, _ = TrialCycle(state).evaluate(proxy)
+    if not pinned.key.led or group is None or group.is_provisional:
         return (f", as a member of its group {name}",)
     where = cluster(pinned.key.pin)
-    if is_lasting_exclusion(verdicts.get(pinned.key.pin)):
+    if is_lasting_exclusion(clusters[pinned.key.pin].verdict):
         return (", but ", bad("it can never fit"), " in ", where, f", where its group {name} runs")
     return (f", and follows its group {name} to ", where)
 

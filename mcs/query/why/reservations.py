@@ -23,7 +23,7 @@ from mcs.query.status.reservations import (
     summarize_reservations,
 )
 from mcs.text.amounts import format_amounts, format_duration, format_iso_time
-from mcs.text.cluster_verdicts import ClusterVerdict, find_first_waiting_member
+from mcs.text.cluster_verdicts import ClusterVerdict
 from mcs.text.log_lines import LogLine
 from mcs.text.reservations import (
     convert_to_time_ns,
@@ -105,7 +105,7 @@ def explain_reservations(
         state.policy.reserve_after_s and _could_reservation_help(verdicts)
     ):
         return explanation
-    first = find_first_waiting_member(state, state.backlog.proxies[uid])
+    first = _find_first_waiting_member(state, state.backlog.proxies[uid])
     created_s = parse_timestamp(first.created) or 0
     due_s = max(created_s + state.policy.reserve_after_s, first.reserves_from_s)
     return msgspec.structs.replace(
@@ -239,7 +239,7 @@ def _describe_deadline_remedy(status: ReservationStatus) -> str:
 
 def _could_reservation_help(verdicts: Sequence[ClusterVerdict]) -> bool:
     """Return whether a pod is short of capacity that other pods could free."""
-    if any(row.chosen for row in verdicts):
+    if any(row.chosen or row.score for row in verdicts):
         return False
     return any(_lacks_free_capacity(row.verdict) for row in verdicts)
 
@@ -278,3 +278,9 @@ def _describe_eligibility(
         "room beside permanent pods such as those of DaemonSets, and must be within the share of "
         "nodes that its cluster lets pods reserve."
     )
+
+
+def _find_first_waiting_member(state: State, proxy: Proxy) -> Proxy:
+    """Return the member of a waiting pod's group that is first in the queue, or else the pod."""
+    members = state.backlog.queue.groups.get(proxy.group_key) if proxy.group else None
+    return state.backlog.proxies[members.waiting[0][2]] if members and members.waiting else proxy

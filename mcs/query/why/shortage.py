@@ -7,7 +7,6 @@ from typing import Final, NamedTuple
 
 from mcs.accelerators import is_accelerator
 from mcs.decisions.capacity.node_fit import DEFAULT_PODS, fits_empty_node
-from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, Resources, render
@@ -34,9 +33,8 @@ class SuitableNode(NamedTuple):
     lacking: Resources
 
 
-def list_suitable_nodes(state: State, proxy: Proxy, cluster: str) -> list[SuitableNode]:
-    """Return the nodes of a cluster that could run a pod, regardless of reservations."""
-    pod = resolve_runtime_class(state, proxy, cluster)
+def list_suitable_nodes(state: State, pod: Proxy, cluster: str) -> list[SuitableNode]:
+    """Return the nodes of a cluster that could run an adapted pod, regardless of reservations."""
     requests = {name: amount for name, amount in pod.requests.items() if amount > 0} | {PODS: 1}
     nodes = []
     for name, node in state.inventory.nodes.get(cluster, {}).items():

@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
+from mcs.decisions.queue.order import create_queue
 from mcs.projections.state import State
 from mcs.query.listings.pods import PodRow, PodStatus
 from mcs.query.why.answer import PodAnswer, PodGroupAnswer, WorkloadAnswer
@@ -30,10 +31,12 @@ def answer_for_workload(
     """
     groups = _group_by_reason(state, rows)
     explained = groups[:MAX_EXPLAINED_PODS]
-    proxies = state.backlog.proxies
+    proxies, get_rank = state.backlog.proxies, create_queue(state).get_rank
     # Use the pod that is first in the queue as the example of each group, because it will be the
     # first to start.
-    uids = [min(group, key=lambda uid: proxies[uid].queue_sort_key) for group in explained]
+    uids = [
+        min(group, key=lambda uid: get_rank(proxies[uid].queue_sort_key)) for group in explained
+    ]
     counts = Counter[str]()
     examples: dict[str, PodAnswer] = {}
     for group, answer in zip(explained, explain(uids), strict=True):
