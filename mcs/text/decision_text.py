@@ -157,13 +157,11 @@ def _describe_placement(
         case PodPlaced():
             return build_text(verb("placed "), name, _describe_destination(event))
         case PodDeferred():
+            reasons = describe_deferral_reasons(event.reasons)
             if event.group is not None:
-                return build_text(
-                    name, " ", wait("is waiting"), f": {format_group_verdict(event.group)}"
-                )
-            return build_text(
-                name, " ", wait("is waiting"), ": ", describe_deferral_reasons(event.reasons)
-            )
+                reasons = build_text(format_group_verdict(event.group))
+            scope = quiet(" (also for identical pods)") if event.equivalence_class else ""
+            return build_text(name, " ", wait("is waiting"), ": ", reasons, scope)
         case PlacementWithdrawn():
             unless = ", unless it has started" if event.unstarted_only else ""
             if failure := event.gang_failure:

@@ -76,6 +76,7 @@ class LogLine(msgspec.Struct, frozen=True, kw_only=True):
         proxy: The cluster, namespace and name of that proxy, if they are known.
         quiet: Whether the event is routine and hidden by default.
         event: The event itself, or None if it could not be decoded.
+        cycle: The scheduling cycle of a decision, or 0 for an observation.
     """
 
     time_ns: int
@@ -88,6 +89,7 @@ class LogLine(msgspec.Struct, frozen=True, kw_only=True):
     proxy: ProxyName | None = None
     quiet: bool = False
     event: Observation | Decision | None = None
+    cycle: int = 0
 
 
 class LogFormatter:
@@ -149,7 +151,9 @@ class LogFormatter:
             clusters = [getattr(event, field, "") for field in ("source", "target", "cluster")]
             if isinstance(event, NodesReserved):
                 clusters += sorted({each.cluster for each in event.nodes})
-            yield self._build_line(stored, tuple(name for name in clusters if name), words, event)
+            yield self._build_line(
+                stored, tuple(name for name in clusters if name), words, event, frame.cycle
+            )
 
     def _build_line(
         self,
@@ -157,6 +161,7 @@ class LogFormatter:
         clusters: tuple[str, ...],
         words: StyledText,
         event: Observation | Decision | None = None,
+        cycle: int = 0,
     ) -> LogLine:
         uid, proxy = "", None
         if event is not None:
@@ -173,6 +178,7 @@ class LogFormatter:
             proxy=proxy,
             quiet=isinstance(event, _QUIET),
             event=event,
+            cycle=cycle,
         )
 
 

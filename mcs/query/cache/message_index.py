@@ -22,6 +22,7 @@ from mcs.events.decisions import (
     NodesReserved,
     PlacementDecision,
     PlacementWithdrawn,
+    PodDeferred,
     PodPlaced,
     ProxyDecision,
 )
@@ -40,6 +41,7 @@ from mcs.events.observations import (
 from mcs.ports import Stream
 from mcs.query.cache.fact_sources import get_facts_changed_by_event
 
+_MAX_REMEMBERED_CLASSES: Final = 10_000
 _PROXY: Final = ProxyObserved | ProxyDeleting | ProxyGone
 _DELEGATE: Final = (
     DelegateObserved
@@ -77,12 +79,14 @@ class MessageIndex:
     """An index from keys, such as a pod's uid, to the messages in one cached part of the log.
 
     The keys of an elected pod are its `NAMESPACE/NAME` and its uid. Other keys come from
-    `build_index_key_for_fact` and `build_cluster_or_namespace_key`.
+    `build_index_key_for_fact` and `build_cluster_or_namespace_key`. The ID of an equivalence class
+    finds the deferrals that have changed the reasons of that class.
     """
 
     def __init__(self) -> None:
         self._keys = array("I")
         self._positions = array("Q")
+        self._reason_hashes: dict[str, int] = {}
 
     def __len__(self) -> int:
         return len(self._keys)
@@ -97,6 +101,20 @@ class MessageIndex:
             for key in _list_keys(event, source, subject):
                 self._keys.append(crc32(key.encode()))
                 self._positions.append(position)
+            if isinstance(event, PodDeferred) and self._record_class_reasons(event):
+                self._keys.append(crc32(event.equivalence_class.encode()))
+                self._positions.append(position)
+
+    def _record_class_reasons(self, event: PodDeferred) -> bool:
+        """Remember the reasons of a deferral's class, and return whether they may have changed."""
+        if not event.equivalence_class:
+            return False
+        if len(self._reason_hashes) > _MAX_REMEMBERED_CLASSES:
+            self._reason_hashes.clear()
+        previous = self._reason_hashes.get(event.equivalence_class)
+        current = hash((*event.reasons.items(), event.group))
+        self._reason_hashes[event.equivalence_class] = current
+        return current != previous
 
     def find(self, key: str) -> list[tuple[Stream, int]]:
         """Return the stream and the sequence of each message that is indexed under `key`.

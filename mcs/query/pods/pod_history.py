@@ -37,6 +37,7 @@ from mcs.events.observations import (
 from mcs.log.reader import read_chronologically
 from mcs.names import PodKey
 from mcs.query.pods.lookup import find_pod_uids_by_name
+from mcs.query.pods.shared_deferrals import SharedDeferralTracker, drop_superseded
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
@@ -134,6 +135,7 @@ async def read_pod_histories(
     formatter.names.record_state(await reader.load_initial_state())
     lines: list[LogLine] = []
     wanted, done = (key.namespace, key.name), 0
+    shared = SharedDeferralTracker(lambda line: line.proxy is not None and line.proxy[1:] == wanted)
     async with aclosing(read_chronologically(reader.log, moment.ends)) as messages:
         async for stored in messages:
             # Some events contain only a pod's uid, and they can come before the event that contains
@@ -141,7 +143,8 @@ async def read_pod_histories(
             # might turn out to be the requested one.
             lines += [
                 line
-                for line in formatter.format_message(stored)
+                for original in formatter.format_message(stored)
+                for line in shared.expand(original)
                 if line.uid and (line.proxy is None or line.proxy[1:] == wanted)
             ]
             done += 1
@@ -160,7 +163,7 @@ def build_pod_history(
 
     `lines` must be in chronological order.
     """
-    pod_lines = [line for line in lines if line.uid == uid]
+    pod_lines = drop_superseded(line for line in lines if line.uid == uid)
     first_ns = pod_lines[0].time_ns if pod_lines else until_ns
     created_ns = get_pod_creation_time_ns(pod_lines)
     tracker = PodStageTracker()

@@ -28,6 +28,7 @@ from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.names import format_placement_id
 from mcs.query.events import build_event_filter
 from mcs.query.pods.pod_history import PodStage, PodStageTracker, get_pod_creation_time_ns
+from mcs.query.pods.shared_deferrals import SharedDeferralTracker, is_superseded
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
 from mcs.text.styled_text import to_plain_text
@@ -91,9 +92,13 @@ class PodSpanBuilder:
         """
         self._older = trimmed_uids
         self._pods: dict[str, _PodTrace] = {}
+        self._shared = SharedDeferralTracker()
 
     def apply(self, line: LogLine) -> list[PodSpan]:
         """Process the log's next event, and return the trace spans that the event completes."""
+        return [span for each in self._shared.expand(line) for span in self._apply_to_pod(each)]
+
+    def _apply_to_pod(self, line: LogLine) -> list[PodSpan]:
         pod = self._pods.get(line.uid)
         if pod is not None:
             spans = pod.apply(line)
@@ -118,6 +123,7 @@ class _PodTrace:
         self._events = deque([_build_span_event(first)], maxlen=_MAX_EVENTS)
         self._tracker = PodStageTracker()
         self._tracker.apply(first)
+        self._previous = first
 
     @property
     def is_gone(self) -> bool:
@@ -126,6 +132,9 @@ class _PodTrace:
 
     def apply(self, line: LogLine) -> list[PodSpan]:
         """Process the pod's next event, and return the trace spans that the event completes."""
+        if is_superseded(self._previous, line):
+            self._events.pop()
+        self._previous = line
         before = self._tracker.stage, self._tracker.attempt
         stage = self._tracker.apply(line)
         spans = []

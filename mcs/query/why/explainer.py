@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import math
+from collections.abc import Iterable, Sequence
+from functools import cache
 from heapq import merge
 
 import msgspec
 
+from mcs.events.decisions import PodDeferred
 from mcs.log.points_in_time import ResolvedPointInTime, read_decision_frame
 from mcs.log.reader import StreamPositions, get_chronological_key, read_timestamp_ns
 from mcs.names import PodKey
@@ -16,6 +19,7 @@ from mcs.query.cache.fact_sources import VerdictEvidenceIndex, get_facts_changed
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.pods.lookup import find_pod_uids_by_name
 from mcs.query.pods.references import NameArgument
+from mcs.query.pods.shared_deferrals import ends_wait
 from mcs.query.why.comparison import (
     ClusterFitChange,
     add_decision_times,
@@ -193,9 +197,30 @@ class PodExplainer:
         for stored in await self._read(self._find_messages(victims)):
             self._formatter.format_message(stored)
         messages = await self._read([*by_name, *self._find_messages(uids)])
+        updates = await self._read_class_updates([line for line in lines if line.uid in uids])
+        messages = _sort_chronologically([*messages, *updates])
         return uids, [
             line for stored in messages for line in self._formatter.format_message(stored)
         ]
+
+    async def _read_class_updates(self, lines: Sequence[LogLine]) -> list[StoredMessage]:
+        """Read the messages that updated the classes of some pods while the pods waited."""
+        updates = []
+        # The time at which each pod got its next deferral of its own, or stopped waiting.
+        until_ns: dict[str, int] = {}
+        find_messages = cache(self._cache.find_messages)
+        for line in reversed(lines):
+            event = line.event
+            if isinstance(event, PodDeferred) and event.equivalence_class:
+                for stream, sequence in sorted(find_messages(event.equivalence_class)):
+                    if stream is line.stream and sequence > line.sequence:
+                        found = await self._read([(stream, sequence)])
+                        if not found or found[0].time_ns > until_ns.get(line.uid, math.inf):
+                            break
+                        updates += found
+            if isinstance(event, PodDeferred) or ends_wait(line):
+                until_ns[line.uid] = line.time_ns
+        return updates
 
     async def _replay_last_decision(self, builder: ProxyExplanationBuilder) -> None:
         """Recompute the clusters' verdicts that led to the last decision about the pod."""
@@ -255,10 +280,18 @@ class PodExplainer:
 
     async def _read(self, messages: Iterable[tuple[Stream, int]]) -> list[StoredMessage]:
         """Read the given messages in chronological order, up to the time being explained."""
-        by_stream: dict[Stream, list[StoredMessage]] = {stream: [] for stream in Stream}
+        found = []
         for stream, sequence in sorted(set(messages)):
             if sequence <= self._moment.ends.get_sequence(stream):
                 stored = await self._log.get(stream, sequence)
                 if stored is not None:
-                    by_stream[stream].append(stored)
-        return list(merge(*by_stream.values(), key=get_chronological_key))
+                    found.append(stored)
+        return _sort_chronologically(found)
+
+
+def _sort_chronologically(messages: Iterable[StoredMessage]) -> list[StoredMessage]:
+    """Merge the messages of both streams, and drop duplicates."""
+    by_stream: dict[Stream, dict[int, StoredMessage]] = {stream: {} for stream in Stream}
+    for stored in sorted(messages, key=lambda each: each.sequence):
+        by_stream[Stream.of(stored.subject)][stored.sequence] = stored
+    return list(merge(*(each.values() for each in by_stream.values()), key=get_chronological_key))

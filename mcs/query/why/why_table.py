@@ -147,7 +147,7 @@ def _shorten_deferral(line: LogLine) -> LogLine:
         build_text(f"{reason} ({names[0] if len(names) == 1 else f'{len(names)} clusters'})")
         for reason, names in clusters.items()
     ]
-    pod = style_pod_name(event.namespace, event.name)
+    pod = style_pod_name(event.namespace, line.proxy.name if line.proxy else event.name)
     words = build_text(pod, " ", wait("is waiting"), ": ", join_first(reasons))
     return msgspec.structs.replace(line, words=words)
 
