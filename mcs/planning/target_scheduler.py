@@ -27,7 +27,7 @@ from mcs.decisions.capacity.drained import add_pod_slot
 from mcs.decisions.capacity.node_filter import add_required_affinity_term
 from mcs.decisions.capacity.node_fit import count_replicas
 from mcs.decisions.capacity.scores import ClusterScores
-from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
+from mcs.decisions.evaluation.evaluator import adapt_between_cycles
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import PodPlaced
 from mcs.planning.workload import create_seeded_generator
@@ -79,14 +79,14 @@ class TargetSchedulerModel:
 
         `conflicting` names the nodes on which another pod uses a host port of the delegate.
         """
-        proxy = resolve_runtime_class(
+        pod = adapt_between_cycles(
             self._state, self._state.backlog.proxies[event.uid], event.target
         )
-        is_preferred = event.prefers_node and not proxy.constraints.preferred
+        is_preferred = event.prefers_node and not pod.constraints.preferred
         # If the preferred node is among the scored nodes, its affinity score outweighs any
         # difference in the other scores.
         is_certain = len(self._state.inventory.nodes[event.target]) <= _MIN_SCORED_NODES
-        follows_booking = (is_preferred and is_certain) or proxy.constraints.topology
+        follows_booking = (is_preferred and is_certain) or pod.constraints.topology
         if follows_booking and event.node not in conflicting and self._has_room(event):
             return event.node
         scores = self._get_scores()
@@ -95,7 +95,7 @@ class TargetSchedulerModel:
         amounts = np.array([required.get(name, 0) for name in resources], np.int64)[:, None]
         offered, free = scores.copy_node_capacity(event.target, resources)
         is_feasible = ((free >= amounts) | (amounts == 0)).all(0)
-        is_feasible &= scores.get_eligible_flags(proxy.constraints, event.target)
+        is_feasible &= scores.get_eligible_flags(pod.constraints, event.target)
         usage = self._state.inventory.usage[event.target]
         excluded = (*event.avoids, *conflicting)
         is_feasible[[usage.rows[name] for name in excluded if name in usage.rows]] = False
@@ -108,7 +108,7 @@ class TargetSchedulerModel:
         if is_preferred:
             weights = (rows == usage.rows.get(event.node, -1)).astype(np.int64)
         else:
-            weights = _sum_preference_weights(scores, proxy.constraints, event.target, rows)
+            weights = _sum_preference_weights(scores, pod.constraints, event.target, rows)
         total += _NODE_AFFINITY_WEIGHT * (_MAX_SCORE * weights // max(1, weights.max()))
         best: list[str] = sorted(usage.names[row] for row in rows[total == total.max()].tolist())
         return best[self._random.randrange(len(best))]

@@ -22,7 +22,7 @@ from mcs.decisions.capacity.node_filter import add_required_affinity_term
 from mcs.decisions.capacity.preemptible import RunningPods
 from mcs.decisions.capacity.scores import EXCLUDED, ClusterFit, ClusterRanking
 from mcs.decisions.capacity.shapes import PassFlags, PodShapeCapacity
-from mcs.decisions.constraints.constraint import Constraint, Hint, PodBooking
+from mcs.decisions.constraints.constraint import Constraint, FleetView, Hint, PodBooking
 from mcs.decisions.constraints.registry import CONSTRAINTS
 from mcs.decisions.constraints.source_limits import SourceLimits
 from mcs.decisions.evaluation.cluster_filter import ClusterFilter, FilterResult
@@ -276,11 +276,6 @@ class Evaluator:
         shape = self.get_shape(self.adapt(pods, cluster), grows=grows)
         return self._get_chooser(grows=grows).scores.compute_shape_fit(shape, cluster)
 
-    def compute_cluster_fit(self, proxy: Proxy, cluster: str) -> ClusterFit:
-        """Return the result of `compute_class_fit` for the class of a pod."""
-        pods = self.state.backlog.queue.compute_equivalence_class(proxy)
-        return self.compute_class_fit(pods, cluster)
-
     def get_shape(self, adapted: EquivalenceClass, *, grows: bool = False) -> PodShapeCapacity:
         """Return the capacity tracker for a result of `adapt`."""
         constraints, key = adapted.constraints, adapted.key.shape
@@ -391,6 +386,28 @@ class Evaluator:
                 variant = each.adapt(variant, cluster)
             adapted[cluster] = by_shape.setdefault(variant.key.shape, variant)
         return adapted if len(by_shape) > 1 else {}
+
+
+class _LazyFleet:
+    """A `FleetView` that creates an evaluator only if a constraint needs more than the state."""
+
+    def __init__(self, state: State) -> None:
+        self.state = state
+        self._evaluator: Evaluator | None = None
+
+    def __getattr__(self, name: str) -> object:
+        self._evaluator = self._evaluator or Evaluator(self.state)
+        return getattr(self._evaluator, name)
+
+
+def adapt_between_cycles(state: State, proxy: Proxy, cluster: str) -> EquivalenceClass:
+    """Return the result of `Evaluator.adapt` for a simulated pod, at a fraction of the cost."""
+    pods = original = state.backlog.queue.compute_equivalence_class(proxy)
+    fleet = cast("FleetView", _LazyFleet(state))
+    for create in CONSTRAINTS:
+        if create.adapt is not Constraint.adapt and (each := create(fleet)).applies_to(original):
+            pods = each.adapt(pods, cluster)
+    return pods
 
 
 def _select_overriding(constraints: list[Constraint], methods: tuple[str, ...]) -> list[Constraint]:
