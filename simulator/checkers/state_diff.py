@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any, Final
 
 import msgspec
@@ -10,9 +10,12 @@ import msgspec
 from mcs.projections.backlog import ProxyTable
 from mcs.projections.changes import ChangeCounters
 from mcs.projections.digest import TableDigest
+from mcs.projections.equivalence import WaitingReasons
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
+from mcs.projections.proxy import Proxy
 from mcs.projections.serialization import deserialize_state, serialize_state
+from mcs.projections.shared_constraints import SharedConstraints
 from mcs.projections.state import State
 
 MAX_DIFFERENCES: Final = 5
@@ -35,8 +38,7 @@ def copy_state(state: State) -> State:
     """Return an independent copy of a state, which can be folded further.
 
     Serializing and restoring is about ten times as fast as `copy.deepcopy`. If the serialization
-    omits
-    a field, a later comparison detects that.
+    omits a field, a later comparison detects that.
     """
     return deserialize_state(serialize_state(state))
 
@@ -65,6 +67,12 @@ def find_stale_digests(state: State) -> list[str]:
             fresh.mark_changed(key)
         if fresh.compute(table.get) != cached.compute(table.get):
             problems.append(f"the cached digest of {name} does not match its entries")
+    for uid, proxy in state.backlog.proxies.items():
+        if proxy.constraints_digest:
+            rehashed = msgspec.structs.replace(proxy, constraints_digest="")
+            SharedConstraints().share(rehashed)
+            if rehashed.constraints_digest != proxy.constraints_digest:
+                problems.append(f"the constraints of proxy {uid} do not match their digest")
     return problems
 
 
@@ -77,11 +85,9 @@ def find_digest_defects(state: State) -> list[str]:
             # Mark every entry as changed, so that the digest is recomputed from scratch.
             cached.mark_changed(key)
     original = copy.digest()
-    for field, alter in _list_alterations(copy):
-        undo = alter()
+    for field in _alter_each_field(copy):
         if copy.digest() == original:
             problems.append(f"the digest does not cover {field}")
-        undo()
     return problems
 
 
@@ -156,11 +162,12 @@ def _list_tables(state: State) -> dict[str, tuple[dict[Any, Any], TableDigest[An
         for namespace, place in places.items()
     }
     members, proxies = state.membership.members, state.backlog.proxies
-    placements = state.ledger.placements
+    placements, reasons = state.ledger.placements, state.backlog.class_reasons
     # The digests are private.
     return {
         "members": (members, _get_cached_digest(state.membership)),
         "proxies": (proxies, _get_cached_digest(state.backlog)),
+        "class reasons": (reasons.by_class, _get_cached_digest(reasons)),
         "placements": (placements, _get_cached_digest(state.ledger)),
         "placed": (inventory.placed, _get_cached_digest(inventory, "_placed_digest")),
         "nodes": (nodes, _get_cached_digest(inventory, "_nodes_digest")),
@@ -174,45 +181,44 @@ def _get_cached_digest(table: object, name: str = "_digest") -> TableDigest[Any]
     return digest
 
 
-def _list_alterations(state: State) -> Iterator[tuple[str, Callable[[], Callable[[], None]]]]:
-    """Yield the name of each field that the digest must cover, and a function that changes it.
-
-    That function returns another function, which undoes the change.
-    """
+def _alter_each_field(state: State) -> Iterator[str]:
+    """Change each field that the digest must cover, yield its name, and undo the change."""
     for name in vars(State()):
         value = getattr(state, name)
         if name == "rests":
-            yield "state.rests.known", _create_alteration(value, "known", lambda: None)
+            yield from _alter_attribute(value, "known", "state.rests.known")
         elif name not in NOT_IN_DIGEST and not hasattr(value, "digest"):
-            yield f"state.{name}", _create_alteration(state, name, lambda: None)
+            yield from _alter_attribute(state, name, f"state.{name}")
     for table, (entries, digest) in _list_tables(state).items():
         for key in list(entries)[-1:]:
-            for field in entries[key].__struct_fields__:
-                mark = _create_marker(digest, key)
-                yield f"{field} of {table}", _create_alteration(entries[key], field, mark)
+            for field in _alter_entry(entries, key):
+                digest.mark_changed(key)
+                yield f"{field} of {table}"
+            digest.mark_changed(key)
 
 
-def _create_alteration(
-    owner: Any, name: str, mark: Callable[[], None]
-) -> Callable[[], Callable[[], None]]:
+def _alter_entry(entries: dict[Any, Any], key: object) -> Iterator[str]:
+    """Change each field of a table's entry, yield its name, and undo the change."""
+    entry = entries[key]
+    if isinstance(entry, WaitingReasons):
+        for field, value in entry._asdict().items():
+            entries[key] = entry._replace(**{field: _build_other_value(value)})
+            yield field
+        entries[key] = entry
+        return
+    # Large constraints are covered through their own digest, which `find_stale_digests` verifies.
+    has_shared_constraints = isinstance(entry, Proxy) and entry.constraints_digest
+    for field in entry.__struct_fields__:
+        if not (has_shared_constraints and field == "constraints"):
+            yield from _alter_attribute(entry, field, field)
+
+
+def _alter_attribute(owner: object, name: str, description: str) -> Iterator[str]:
     value = getattr(owner, name)
-    altered: object = {_CHANGED: 1} if isinstance(value, dict) else _CHANGED
-
-    def alter() -> Callable[[], None]:
-        setattr(owner, name, altered)
-        mark()
-
-        def undo() -> None:
-            setattr(owner, name, value)
-            mark()
-
-        return undo
-
-    return alter
+    setattr(owner, name, _build_other_value(value))
+    yield description
+    setattr(owner, name, value)
 
 
-def _create_marker(digest: TableDigest[Any], key: object) -> Callable[[], None]:
-    def mark() -> None:
-        digest.mark_changed(key)
-
-    return mark
+def _build_other_value(value: object) -> Any:
+    return {_CHANGED: 1} if isinstance(value, dict) else _CHANGED

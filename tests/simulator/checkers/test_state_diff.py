@@ -4,9 +4,12 @@ import msgspec
 import pytest
 
 from mcs.events import subjects
+from mcs.events.constraints import Constraints
 from mcs.events.observations import ResyncStarted
 from mcs.log.snapshot_format import encode_snapshot
 from mcs.projections.backlog import ProxyTable
+from mcs.projections.class_reasons import ClassReasons
+from mcs.projections.equivalence import WaitingReasons
 from mcs.projections.state import State
 from simulator.checkers.checkers import CHECKS_PER_DIGEST_CHECK
 from simulator.checkers.state_diff import copy_state, find_differences, find_digest_defects
@@ -112,6 +115,44 @@ def test_i3_the_checker_detects_an_outdated_cached_digest_of_the_placements():
 
     assert find_digest_defects(state) == [
         "the cached digest of placements does not match its entries"
+    ]
+
+
+@pytest.mark.parametrize("field", WaitingReasons._fields)
+def test_i3_the_checker_detects_a_digest_that_omits_part_of_a_class_deferral(monkeypatch, field):
+    def forgetful(self):
+        return self._digest.compute(lambda key: self.by_class[key]._replace(**{field: None}))
+
+    monkeypatch.setattr(ClassReasons, "digest", forgetful)
+
+    problems = find_digest_defects(populated_world().state)
+
+    assert f"the digest does not cover {field} of class reasons" in problems
+
+
+def test_i3_the_checker_detects_an_outdated_cached_digest_of_the_class_reasons():
+    state = populated_world().state
+    state.digest()
+    class_id = state.backlog.proxies["u2"].deferred_class
+    state.backlog.class_reasons.by_class[class_id] = WaitingReasons({})
+
+    assert find_digest_defects(state) == [
+        "the cached digest of class reasons does not match its entries"
+    ]
+
+
+def test_i3_large_constraints_count_as_covered_only_while_they_match_their_digest():
+    large = Constraints(selector={f"label-{number}": "x" * 60 for number in range(40)})
+    world = CheckedWorld()
+    world.join("c1", node(), proxies=(proxy(constraints=large),))
+    shared = world.state.backlog.proxies["u1"]
+    assert shared.constraints_digest
+    assert find_digest_defects(world.state) == []
+
+    shared.constraints = Constraints()
+
+    assert find_digest_defects(world.state) == [
+        "the constraints of proxy u1 do not match their digest"
     ]
 
 
