@@ -30,12 +30,6 @@ DECISION_DEADLINE_S: Final = 10.0
 It allows five seconds for the user's scheduling gate, plus a cycle, a resync and a retry.
 """
 
-REASON_DELAY_S: Final = 30.0
-"""Additional time within which a waiting pod must show a reason that has changed.
-
-The scheduler reviews the reasons of a long queue periodically, and agents limit their writes.
-"""
-
 LOST_APPEND_S: Final = 8.0
 """Time within which a process has repeated an append that got no response."""
 
@@ -91,7 +85,6 @@ async def check_recovery(
         await _wait_until_settled(world, users)
         # An agent may wait this long before it reports a new node.
         await asyncio.sleep(MAX_HOLD_S)
-    await _wait_for_current_reasons(world)
     checking.cancel()
     _check_no_false_loss(world)
     _check_delays(world)
@@ -157,14 +150,6 @@ async def _wait_until_settled(world: World, users: Users) -> None:
             pending = ", ".join(unsettled)
             text = f"recovery timed out after {RECOVERY_TIMEOUT_S:g} s, waiting for {pending}"
             raise Violation("I2", text, world.clock.monotonic())
-
-
-async def _wait_for_current_reasons(world: World) -> None:
-    """Wait until all waiting pods show true reasons, for at most `REASON_DELAY_S` seconds."""
-    for _ in range(round(REASON_DELAY_S / POLL_INTERVAL_S)):
-        if not world.checkers.has_outdated_reasons():
-            return
-        await asyncio.sleep(POLL_INTERVAL_S)
 
 
 def _list_unsettled_pods(world: World) -> list[str]:

@@ -231,16 +231,6 @@ class Checkers:
         journal.checker.reservations.check_end()
         violations.check()
 
-    def has_outdated_reasons(self) -> bool:
-        """Return whether a waiting proxy shows a reason that is not true at this moment."""
-        state = self.journal.replayed
-        waiting = WaitingReasonChecker(self.history, self._capacity, self.logged, self._keys, state)
-        return any(
-            any(waiting.find_problems(proxy))
-            for proxy in self.history.proxies.values()
-            if proxy.could_run and not (proxy.node or proxy.local)
-        )
-
     def list_clusters_with_forged_resync(self) -> list[str]:
         """List the clusters with a forged resync that never completed, which can block pods."""
         forged, members = (
