@@ -128,6 +128,9 @@ class ReplayChecker(Listener):
         if frame.term != state.term + claims:
             self._add_violation("I4", frame, f"has term {frame.term}, but {state.term} is active")
         self.cycles += not claims
+        # With the same parked classes as the scheduler, the replay would repeat a missed wake-up.
+        if state.backlog.queue.classes:
+            state.inventory.cache = state.inventory.prospects.cache = None
         self._expected = recompute_cycle(state, frame).messages
         if len(self._expected) != frame.count:
             text = f"has {frame.count} frames, but recomputing it gives {len(self._expected)}"
