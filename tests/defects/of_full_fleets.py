@@ -1,8 +1,10 @@
-"""Defects that break the placement rules or the queue order."""
+"""Defects that break the placement rules, the queue order, or the handling of waiting classes."""
 
+from mcs.agent.feedback.deferrals import DeferralIndex
 from mcs.decisions.constraints import topology
 from mcs.decisions.constraints.source_limits import SourceLimits
-from mcs.decisions.groups import inferred_placement
+from mcs.decisions.groups import gang_scheduling, inferred_placement
+from mcs.decisions.parking.changes import ChangeTracker
 from mcs.projections.proxy import Proxy
 from simulator.plan_generator import FIRST_FULL_FLEET_SEED
 from tests.defects.defect import Defect, Edit
@@ -31,7 +33,7 @@ OF_FULL_FLEETS = (
     build_defect(
         "a source limit ignores the pods that already run",
         "I14",
-        Edit(SourceLimits.count_replicas, " - self.get_used(source, target)[name]", ""),
+        Edit(SourceLimits._update_headroom, " - used[name]", ""),
     ),
     build_defect(
         "a later member does not follow its inferred group",
@@ -46,6 +48,33 @@ OF_FULL_FLEETS = (
     build_defect(
         "a pod waits although it would just reach its source limit",
         "I15",
-        Edit(SourceLimits.count_replicas, "left // amount", "max(0, left - 1) // amount"),
+        Edit(SourceLimits.count_allowed, "left // amount", "(left - 1) // amount"),
+    ),
+    build_defect(
+        "a changed node wakes no parked class",
+        "I4",
+        Edit(
+            ChangeTracker._follow_real_nodes, "_list_changed_rows(columns, self._seen_rows)", "()"
+        ),
+    ),
+    build_defect(
+        "a changed hint wakes no parked class",
+        "I4",
+        Edit(ChangeTracker._follow_hints, "if value != before[hint]:", "if False:"),
+    ),
+    build_defect(
+        "an agent applies the deferral of a class only to the named pod",
+        "I2",
+        Edit(DeferralIndex.add, "if event.equivalence_class:", "if False:"),
+    ),
+    build_defect(
+        "relocation ignores topology rules",
+        "I14",
+        Edit(gang_scheduling.book_in_other_cluster, "if len(classes) == 1:", "if False:"),
+        Edit(
+            gang_scheduling._list_member_clusters,
+            "topology_everywhere",
+            "topology_everywhere and not excluded",
+        ),
     ),
 )

@@ -2,7 +2,7 @@
 
 from mcs.agent.executor import steering
 from mcs.decisions.evaluation.reserved import ReservedCapacity
-from mcs.decisions.placement.placement_cycle import PlacementCycle
+from mcs.decisions.placement.placement_builder import PlacementBuilder
 from mcs.decisions.reservations import node_search, releases
 from mcs.decisions.reservations.planner import ReservationPlanner
 from simulator.plan_generator import FIRST_RESERVATIONS_SEED
@@ -20,7 +20,7 @@ OF_RESERVATIONS = (
     ),
     build_defect(
         "a placement does not list the reserved nodes to avoid",
-        Edit(PlacementCycle._list_avoided, "if not (reserved.honored or", "if True or ("),
+        Edit(PlacementBuilder._list_avoided, "if not (reserved.honored or", "if True or ("),
     ),
     build_defect(
         "a delegate gets no node affinity against reserved nodes",

@@ -2,9 +2,10 @@
 
 from mcs.decisions import cycle, cycle_frames
 from mcs.decisions.capacity import node_columns, node_fit
-from mcs.decisions.capacity.scores import ClusterScores
+from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.groups import gang_placement, gang_scheduling
-from mcs.decisions.placement import placement_cycle as placement
+from mcs.decisions.placement.deferrals import DeferralWriter
+from mcs.decisions.placement.placement_cycle import PlacementCycle
 from mcs.decisions.upkeep import withdrawals
 from mcs.events import codec
 from mcs.projections import decision_folds, observation_folds
@@ -31,13 +32,7 @@ OF_THE_CORE = (
     Defect(
         "the pods of one cycle ignore each other's bookings",
         ("I5",),
-        (
-            Edit(
-                ClusterScores.book,
-                "self._columns.book(cluster, node, requests, sign)",
-                "pass",
-            ),
-        ),
+        (Edit(Evaluator._book_node, "if node:", "if False:"),),
     ),
     Defect(
         "an ended delegate keeps its capacity",
@@ -189,6 +184,11 @@ OF_THE_CORE = (
         ),
     ),
     Defect(
+        "the digest omits the reasons of equivalence classes",
+        ("I3",),
+        (Edit(ProxyTable.digest, " + self.class_reasons.digest()", ""),),
+    ),
+    Defect(
         "the digest of proxies misses a change",
         ("I3",),
         (
@@ -235,6 +235,7 @@ OF_THE_CORE = (
                 "if each.reasons != reasons]",
                 "if not each.reasons]",
             ),
+            Edit(DeferralWriter.defer, "if pods.id and not uids and", "if False and"),
         ),
     ),
     Defect(
@@ -242,9 +243,9 @@ OF_THE_CORE = (
         ("I2", "I8"),
         (
             Edit(
-                placement.PlacementCycle._place_next,
-                "(proxy, followed)\n            return True",
-                "(proxy, followed)\n            return False",
+                PlacementCycle._evaluate,
+                "self._reserve(attempt.refusal)",
+                "wakeups.unpark(pods)\n            return False",
             ),
         ),
     ),

@@ -100,7 +100,7 @@ def run_with_defect(monkeypatch, where, broken):
 
 
 def test_i5_scheduler_that_forgets_bookings_is_a_violation(monkeypatch):
-    broken = "mcs.decisions.capacity.scores.ClusterScores.book"
+    broken = "mcs.decisions.evaluation.evaluator.Evaluator._book_node"
     invariant, text = run_with_defect(monkeypatch, broken, lambda *_: None)
 
     assert invariant == "I5", text
