@@ -244,8 +244,8 @@ OF_THE_CORE = (
         (
             Edit(
                 PlacementCycle._evaluate,
-                "self._reserve(attempt.refusal)",
-                "wakeups.unpark(pods)\n            return False",
+                "if attempt.refusal is not None:",
+                "if attempt.refusal is not None:\n            return False",
             ),
         ),
     ),
