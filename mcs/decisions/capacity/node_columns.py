@@ -87,6 +87,7 @@ class CapacityColumns:
         self.node_reports = [0] * len(clusters)
         self.position = np.zeros(len(clusters), np.int64)
         self.end = 0
+        self._merged: tuple[list[int], list[slice]] = [], []
         self._position = self.position.data
         self.reported: ChangeLog[int] = ChangeLog()
         self._inventory = inventory
@@ -346,7 +347,7 @@ class CapacityColumns:
         for number, each in enumerate(self.rows):
             self.place[each] = number
         self.ranges: Matrix = np.array([(each.start, each.stop) for each in self.rows], np.int64)
-        self._merged: tuple[list[int], list[slice]] = [], []
+        self._merged = [], []
         self.nodes += [None] * rows
         self.totals = np.zeros((len(self.resources), len(self.rows)), np.int64)
         self.left = np.zeros_like(self.totals)
