@@ -29,7 +29,7 @@ from mcs.testing.kubelet import Kubelet
 from mcs.testing.node_fit import GPU
 from mcs.testing.nodes import add_node
 from mcs.testing.webhook import build_proxy_mutator
-from simulator.plan import REGION_LABEL, ZONE_LABEL, ClusterPlan
+from simulator.cluster_plan import REGION_LABEL, ZONE_LABEL, ClusterPlan
 from simulator.policy_cache import PolicyCache
 
 NAMESPACE: Final = "work"

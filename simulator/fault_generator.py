@@ -9,6 +9,7 @@ from collections.abc import Callable
 from random import Random
 from typing import Final
 
+from simulator.cluster_plan import ClusterPlan, list_process_names
 from simulator.plan import (
     BAD_FRAME_KINDS,
     FORGED_KINDS,
@@ -18,7 +19,6 @@ from simulator.plan import (
     BadFrame,
     BadRequests,
     BreakWatches,
-    ClusterPlan,
     Fault,
     Kill,
     LoseTail,
@@ -29,7 +29,6 @@ from simulator.plan import (
     Pause,
     Silence,
     SlowDelivery,
-    list_process_names,
 )
 
 _FIRST_START_FAILURE_RATE: Final = 0.1

@@ -10,14 +10,11 @@ from typing import Final
 
 from msgspec.structs import asdict, replace
 
+from simulator.cluster_plan import CLUSTER_NAME_LABEL, REGION_LABEL, ZONE_LABEL, ClusterPlan
 from simulator.hidden_rules_generator import compute_fault_phase_s, draw_short_faults
 from simulator.plan import (
-    CLUSTER_NAME_LABEL,
-    REGION_LABEL,
-    ZONE_LABEL,
     BreakStarts,
     Burst,
-    ClusterPlan,
     CordonCluster,
     CordonNode,
     DeletePod,

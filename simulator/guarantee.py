@@ -19,16 +19,8 @@ from typing import Final
 
 from simulator.checkers.object_history import ObjectHistory, TrackedPod
 from simulator.checkers.violations import Violations
-from simulator.plan import (
-    NEVER_S,
-    AutoscalerKind,
-    ClusterPlan,
-    NatsDown,
-    ObstacleKind,
-    Pause,
-    Plan,
-    Probe,
-)
+from simulator.cluster_plan import AutoscalerKind, ClusterPlan
+from simulator.plan import NEVER_S, NatsDown, ObstacleKind, Pause, Plan, Probe
 
 # The following times are stated in the manual. They are repeated here, so that a change to a
 # constant of mcs does not move the deadlines unnoticed.

@@ -23,8 +23,9 @@ from mcs.testing.interception import Call, CallInterceptor
 from mcs.testing.kube_scheduler import NAME, KubeScheduler
 from mcs.testing.kubelet import PodStartFailure
 from mcs.testing.node_fit import APP_LABEL, REFUSED_APPS
+from simulator.cluster_plan import AutoscalerKind, ClusterPlan
 from simulator.clusters import NAMESPACE, SimulatedCluster
-from simulator.plan import AutoscalerKind, ClusterPlan, ObstacleKind, Probe
+from simulator.plan import ObstacleKind, Probe
 
 CUSTOM_SCHEDULER: Final = "custom-scheduler"
 """The `schedulerName` of a probe that some clusters do not schedule."""

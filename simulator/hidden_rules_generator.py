@@ -14,14 +14,13 @@ from typing import Final
 
 import msgspec
 
+from simulator.cluster_plan import AutoscalerKind, ClusterPlan
 from simulator.fault_generator import FaultGenerator
 from simulator.guarantee import FALLBACK_S
 from simulator.plan import (
     NEVER_S,
     ApiErrors,
-    AutoscalerKind,
     BadFrame,
-    ClusterPlan,
     CordonNode,
     Fault,
     Kill,

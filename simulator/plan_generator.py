@@ -12,11 +12,12 @@ from typing import Final
 
 import msgspec
 
+from simulator.cluster_plan import ClusterPlan
 from simulator.fault_generator import FaultGenerator, generate_startup_faults
 from simulator.full_fleet_generator import generate_full_fleet_plan
 from simulator.hidden_rules_generator import generate_hidden_rules_plan
 from simulator.hotspots import Hotspots
-from simulator.plan import ClusterPlan, Fault, Hostile, Plan, StrayDecision
+from simulator.plan import Fault, Hostile, Plan, StrayDecision
 from simulator.reservations_generator import add_reservations, generate_starvation_plan
 from simulator.workload_generator import (
     WorkloadGenerator,

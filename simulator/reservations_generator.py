@@ -11,8 +11,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import asdict, replace
 
+from simulator.cluster_plan import ClusterPlan
 from simulator.hidden_rules_generator import compute_fault_phase_s, draw_short_faults
-from simulator.plan import NEVER_S, Burst, ClusterPlan, Gang, Operation, Plan, PodStream, Upgrade
+from simulator.plan import NEVER_S, Burst, Gang, Operation, Plan, PodStream, Upgrade
 
 _ENDLESS_PODS_AT_S: Final = 4.0
 _STREAMS_AT_S: Final = 5.0

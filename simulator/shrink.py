@@ -12,7 +12,8 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from simulator.plan import Plan, list_process_names
+from simulator.cluster_plan import list_process_names
+from simulator.plan import Plan
 from simulator.runner import RunResult
 
 T = TypeVar("T")

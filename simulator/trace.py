@@ -16,7 +16,7 @@ from mcs.text.styled_text import (
     to_plain_text,
     wait,
 )
-from simulator.plan import ClusterPlan
+from simulator.cluster_plan import ClusterPlan
 from simulator.runner import RunResult
 from simulator.world import TraceNote
 

@@ -11,11 +11,11 @@ from typing import Final
 
 import msgspec
 
+from simulator.cluster_plan import ClusterPlan
 from simulator.plan import (
     BreakStarts,
     Burst,
     CloseNamespace,
-    ClusterPlan,
     CordonCluster,
     CordonNode,
     DeleteDelegate,

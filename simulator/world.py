@@ -32,6 +32,7 @@ from mcs.testing.virtual_time import VirtualClock
 from simulator.active_faults import ActiveFaults
 from simulator.adapter_log import AdapterLog
 from simulator.checkers import Checkers
+from simulator.cluster_plan import AutoscalerKind, ClusterPlan, list_process_names
 from simulator.clusters import NAMESPACE, POD_MARKER, SECRET, SimulatedCluster
 from simulator.faulty_cluster import connect_faulty_cluster
 from simulator.faulty_log import FaultyLog, FaultySnapshots, SkewedClock
@@ -40,7 +41,7 @@ from simulator.hidden_rules import ClusterWithHiddenRules, WebhookUnavailable
 from simulator.mechanisms import MechanismRecorder
 from simulator.nats.server import MemoryNats
 from simulator.older_agents import create_older_controllers
-from simulator.plan import AutoscalerKind, ClusterPlan, Plan, Upgrade, list_process_names
+from simulator.plan import Plan, Upgrade
 from simulator.process_instance import Network, ProcessInstance
 from simulator.process_log import ProcessLog, ProcessObserver
 from simulator.processes import Process, StartedProcess

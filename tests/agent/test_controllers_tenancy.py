@@ -8,8 +8,7 @@ import contextlib
 
 import pytest
 
-from mcs.decisions.constraints import source_limits
-from mcs.decisions.evaluation import evaluator as selection
+from mcs.decisions.constraints import node_pools, source_limits
 from mcs.errors import Unreachable
 from mcs.events import codec
 from mcs.events.constraints import HOSTNAME_LABEL
@@ -148,7 +147,7 @@ async def test_only_a_created_namespace_without_pods_and_claims_is_deleted_and_o
 
 
 async def test_the_executor_enforces_a_limit_that_the_scheduler_ignores(monkeypatch):
-    monkeypatch.setattr(source_limits, "has_source_limits", lambda *_: False)
+    monkeypatch.setattr(source_limits.SourceLimits, "get_limits", lambda *_: {})
     async with run_with_policy(limits={"cpu": 1}) as world:
         await asyncio.gather(*(submit(world, "default", name) for name in "abcd"))
 
@@ -179,7 +178,7 @@ async def test_an_invalid_entry_admits_no_pods():
 
 
 async def test_the_executor_refuses_a_scale_up_of_a_closed_pool(monkeypatch):
-    monkeypatch.setattr(selection, "list_closed_pools", lambda *_: ())
+    monkeypatch.setattr(node_pools, "list_closed_pools", lambda *_: ())
     world = Federation()
     await world.target.create(KARPENTER_POOLS, {"metadata": {"name": "gpus"}})
     policy = {"metadata": {"name": "default"}, "spec": {"sources": {"ALL": {"nodePools": []}}}}

@@ -1,6 +1,7 @@
 """A simulation plan without faults."""
 
-from simulator.plan import Burst, ClusterPlan, Plan
+from simulator.cluster_plan import ClusterPlan
+from simulator.plan import Burst, Plan
 
 FAULT_FREE_PLAN = Plan(
     seed=3,

@@ -7,8 +7,8 @@ from mcs.kubernetes.kinds import NODES, PODS
 from mcs.names import Keys
 from mcs.ports import Patch
 from mcs.testing.virtual_time import VirtualClock, run_virtually
+from simulator.cluster_plan import ClusterPlan
 from simulator.clusters import NAMESPACE, ORPHAN_GC_DELAY_S, SimulatedCluster
-from simulator.plan import ClusterPlan
 
 
 def run_scenario(scenario):

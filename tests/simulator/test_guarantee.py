@@ -4,6 +4,7 @@ import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import PODS
+from simulator.cluster_plan import AutoscalerKind, ClusterPlan
 from simulator.guarantee import (
     GuaranteeChecker,
     Outcome,
@@ -11,15 +12,7 @@ from simulator.guarantee import (
     predict_elected_outcome,
     predict_plain_outcome,
 )
-from simulator.plan import (
-    NEVER_S,
-    AutoscalerKind,
-    ClusterPlan,
-    Obstacle,
-    ObstacleKind,
-    Plan,
-    Probe,
-)
+from simulator.plan import NEVER_S, Obstacle, ObstacleKind, Plan, Probe
 from simulator.runner import run
 from simulator.users import Users
 from tests.simulator.checkers.checked_world import CheckedWorld, container

@@ -3,9 +3,9 @@
 import msgspec
 
 from mcs.events.frames import SCHEMA
+from simulator.cluster_plan import AutoscalerKind, list_process_names
 from simulator.guarantee import Outcome, predict_elected_outcome
 from simulator.plan import (
-    AutoscalerKind,
     Burst,
     Fault,
     Gang,
@@ -17,7 +17,6 @@ from simulator.plan import (
     Plan,
     Replicas,
     Upgrade,
-    list_process_names,
 )
 from simulator.plan_generator import (
     FIRST_FULL_FLEET_SEED,

@@ -4,7 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from simulator.campaign import suppress_logging
-from simulator.plan import NEVER_S, Burst, ClusterPlan, Gang, Plan, PodStream
+from simulator.cluster_plan import ClusterPlan
+from simulator.plan import NEVER_S, Burst, Gang, Plan, PodStream
 from simulator.runner import run
 from simulator.starvation import list_jobs_that_must_start
 from tests.defects.table import DEFECTS

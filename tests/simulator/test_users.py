@@ -10,12 +10,12 @@ from mcs.events.observations import OperatorCommanded
 from mcs.kubernetes.kinds import NODES, PODS
 from mcs.ports import Stream
 from mcs.testing.virtual_time import run_virtually
+from simulator.cluster_plan import ClusterPlan
 from simulator.clusters import NAMESPACE
 from simulator.fault_phase import FaultPhase
 from simulator.plan import (
     Burst,
     CloseNamespace,
-    ClusterPlan,
     CordonCluster,
     CordonNode,
     DeleteDelegate,

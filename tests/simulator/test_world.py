@@ -3,7 +3,7 @@
 import asyncio
 
 from mcs.testing.virtual_time import run_virtually
-from simulator.plan import ClusterPlan
+from simulator.cluster_plan import ClusterPlan
 from simulator.world import World
 from tests.simulator.plans import FAULT_FREE_PLAN
 

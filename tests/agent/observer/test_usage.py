@@ -39,5 +39,5 @@ def test_pods_that_mcs_does_not_manage_count_toward_node_usage_until_they_are_re
     usage.add_pod("n1", {"memory": 5})
     usage.remove_pod("n1", {"cpu": 200})
 
-    assert usage.used == {"n1": {"cpu": 0, "memory": 5}}
+    assert usage.used == {"n1": {"memory": 5}}
     assert usage.pods == {"n1": 1}

@@ -9,7 +9,8 @@ from mcs.ports import Stream
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.virtual_time import VirtualClock, run_virtually
 from simulator.checkers import Checkers, Violation
-from simulator.plan import Burst, ClusterPlan, DeletePod, Plan
+from simulator.cluster_plan import ClusterPlan
+from simulator.plan import Burst, DeletePod, Plan
 from simulator.runner import run
 from simulator.world import World
 from tests.simulator.checkers.checked_world import KEYS

@@ -4,7 +4,8 @@ import pytest
 
 from mcs.agent.observer.new_nodes import NewNodeBuffer
 from simulator.campaign import suppress_logging
-from simulator.plan import Burst, ClusterPlan, Plan
+from simulator.cluster_plan import ClusterPlan
+from simulator.plan import Burst, Plan
 from simulator.runner import run
 from tests.defects.defect import Defect, Edit
 from tests.defects.of_autoscaling import HAS_NO_PATIENCE
