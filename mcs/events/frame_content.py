@@ -80,7 +80,7 @@ class FrameContent:
         return parts
 
     def get_frame_events(self) -> tuple[Observation, ...]:
-        """Return the value for `ObservationFrame.events`, which is only fit for encoding."""
+        """Return the value for `ObservationFrame.events`. Its items are raw JSON, not events."""
         # The cast is safe because msgspec copies `Raw` values into its output unchanged.
         return cast("tuple[Observation, ...]", tuple(self.events))
 

@@ -179,8 +179,8 @@ class SimulatedPodRun(msgspec.Struct, Generic[Time], gc=False):
 class SimulationEngine(ABC, Generic[Time]):
     """The base class of simulations, with a queue of timed events and the lifecycle of pods.
 
-    A subclass supplies arrivals through `add_inputs` and durations through `get_duration`, and
-    then calls `run`. A pod starts as soon as it is placed, on the node that `target_scheduler`
+    A subclass supplies arrivals through `add_external_events` and durations through `get_duration`,
+    and then calls `run`. A pod starts as soon as it is placed, on the node that `target_scheduler`
     chooses.
 
     Attributes:

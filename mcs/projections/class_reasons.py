@@ -13,7 +13,9 @@ from mcs.projections.equivalence import WaitingReasons
 
 
 class ClassReasons:
-    """The reasons of each class that the last deferral of some proxy names.
+    """The reasons why the pods of each equivalence class wait.
+
+    A class is kept as long as the last deferral of at least one proxy refers to it.
 
     Attributes:
         by_class: The reasons, by `PodDeferred.equivalence_class`.
@@ -45,6 +47,6 @@ class ClassReasons:
                 self._digest.remove(previous)
 
     def digest(self) -> str:
-        """Return the digest of all reasons. It is empty without any, as in older logs."""
+        """Return the digest of all reasons, or "" if there are none, as in older logs."""
         digest = self._digest.compute(self.by_class.get)
         return digest if self.by_class else ""

@@ -8,7 +8,7 @@ independent facts:
 - `deleting`: whether its deletion was requested.
 - `release`: whether mcs has released it.
 
-Only `Backlog` changes them, because it must update its indexes too.
+Only `ProxyTable` changes them, because it must update its indexes too.
 """
 
 from __future__ import annotations

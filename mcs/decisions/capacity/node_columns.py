@@ -56,7 +56,8 @@ class CapacityColumns:
         layouts: A counter that increases with any layout, and when a new list of changes starts.
         node_reports: A counter per cluster that increases when any of its nodes is reported.
         position: A counter per cluster that increases with every change.
-        totals: The allocatable amounts of each cluster's schedulable nodes, valid after `add_up`.
+        totals: The allocatable amounts of each cluster's schedulable nodes. Call
+            `update_cluster_totals` before reading them.
         left: The corresponding free amounts. An overcommitted node counts as having nothing free.
         reported: The rows whose node or pods have changed in the inventory. Unlike `changes`, this
             leaves out the tentative bookings of a cycle.

@@ -30,7 +30,7 @@ from mcs.quantities import MAX_AMOUNT, PODS, Resources
 
 _MIN_CACHED_PRIORITIES: Final = 16
 _MAX_CACHED_BYTES: Final = 64 << 20
-"""The memory for the arrays of all priorities, unless the least number of them needs more."""
+"""The memory limit of the cache. It applies once the cache has `_MIN_CACHED_PRIORITIES` entries."""
 
 
 class VictimCandidate(NamedTuple):
@@ -196,7 +196,7 @@ class RunningPods:
                 yield priority, id, pod.requests
 
     def _list_kept(self, requests: Resources, node: NodeState | None) -> list[str]:
-        """Return the resources that a victim keeps, because they stand for DRA devices."""
+        """Return the resources that preemption cannot free, because they stand for DRA devices."""
         if not self._state.features.unpreemptible_devices:
             return []
         return [*select_device_requests(requests), *(node.dra_resources if node else ())]

@@ -289,8 +289,8 @@ class PodShapeCapacity:
         is_lacking = keys < 0 if among is True else (keys < 0) & among
         columns = self._columns
         if not columns.names_unmet_requests and self.requests.keys() - columns.resources.keys():
-            # Older schemas can name an overused resource that no node offers, and that the arrays
-            # therefore lack.
+            # In older schemas, a verdict can name a resource that pods use although no node offers
+            # it. The arrays lack such a resource, so check each node separately.
             return Counter(
                 count_replicas(self.requests, n, columns.get_used_resources(n.cluster, n.name))[1]
                 for n, lacks in zip(columns.nodes[rows], is_lacking.tolist(), strict=True)

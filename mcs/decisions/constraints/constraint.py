@@ -61,7 +61,7 @@ class Hint(NamedTuple):
     """A part of the state whose change can make a refused pod fit.
 
     This corresponds to a queueing hint of kube-scheduler. Each cycle calls
-    `read(fleet, *arguments)`, and tries the refused pods again if the result has changed.
+    `read(fleet, *arguments)`, and tries the parked pods again if the result has changed.
     """
 
     read: Callable[..., object]
@@ -115,7 +115,7 @@ class Constraint:
     def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
         """Return the properties of the pods on which `find_exclusion` depends.
 
-        All classes with the same result share their cached exclusions.
+        All classes with the same key share their cached exclusions.
         """
         return pods
 
@@ -133,7 +133,9 @@ class Constraint:
     def list_stages(self, pods: EquivalenceClass) -> Iterable[EquivalenceClass]:
         """Return variants of the pods to try in turn, from the most to the least restricted.
 
-        The result may depend on bookings. For a group, only the clusters of a stage apply.
+        Each variant is called a *stage*, and a pod is placed in the first stage that fits. The
+        stages may depend on bookings. A group uses only the allowed clusters of a stage, and
+        ignores its node constraints.
         """
         return (pods,)
 

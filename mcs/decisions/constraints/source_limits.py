@@ -111,7 +111,7 @@ class SourceLimits(Constraint):
     def could_fit(self, source: str, target: str, pods: Iterable[tuple[Resources, int]]) -> bool:
         """Return whether pods would be within the limits together if nothing else ran.
 
-        `pods` has the requests and the number of each kind of pod.
+        Each item of `pods` contains the requests of one pod, and the number of such pods.
         """
         limits = self.get_limits(source).get(target)
         if not limits:

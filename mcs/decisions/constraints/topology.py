@@ -82,7 +82,7 @@ class _DomainCache(dict[object, DomainMap]):
 
 
 class TopologyConstraint(Constraint):
-    """The evaluator of topology rules for one cycle, which also counts the cycle's placements."""
+    """The topology rules of pods. The placements of the current cycle count as replicas too."""
 
     def __init__(self, fleet: FleetView) -> None:
         super().__init__(fleet)

@@ -19,7 +19,7 @@ class ValidPodConstraint(Constraint):
         return Excluded(reason=Exclusion.INVALID_POD, detail=problem) if problem else None
 
     def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
-        """Return the problem of the pods."""
+        """Return the reason why the pods are invalid, or "" if they are valid."""
         return pods.problem
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:

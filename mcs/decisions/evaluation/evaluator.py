@@ -1,4 +1,4 @@
-"""The one evaluation and the one booking that every path of the scheduler uses.
+"""Finds the clusters and nodes on which pods fit, and books capacity for the pods.
 
 An evaluator combines the constraints with the capacity of the nodes and with the scoring policy.
 Each cycle has its own evaluator. `mcs why`, `mcs ask` and `mcs status` use one too, and so reach
@@ -80,15 +80,17 @@ class Evaluator:
 
     Args:
         state: The state to read.
-        is_private: Whether to leave the caches of the state alone. Readers must set this.
+        is_private: Whether to use separate caches instead of the caches of the state. Code that
+            only inspects the state, such as `mcs why`, must set this.
 
     Attributes:
         clusters: The names of the targets, sorted.
         queue: The order of the waiting pods.
-        limits: The only constraint whose limits a reservation can wait for.
+        limits: The constraint that applies the resource limits of each source. It is exposed
+            because reservations also count against these limits.
         booking_count: The number of bookings so far, including those that were canceled.
-        work: The effort so far beyond that of ordinary pods. One unit takes about 0.1 ms, such as
-            the selection of the victims on one node.
+        work: An estimate of the time spent on expensive steps, such as selecting preemption
+            victims. One unit is about 0.1 ms. Ordinary placements add nothing.
     """
 
     def __init__(self, state: State, *, is_private: bool = False) -> None:
@@ -139,7 +141,7 @@ class Evaluator:
         return self._rules[pods].adapted.get(cluster, pods)
 
     def adapt_proxy(self, proxy: Proxy, pods: EquivalenceClass, cluster: str) -> Proxy:
-        """Return a copy of a pod of this class, with the requests and constraints of `adapt`."""
+        """Return a copy of a proxy with the requests and constraints that it has in a cluster."""
         adapted = self.adapt(pods, cluster)
         return msgspec.structs.replace(
             proxy, requests=adapted.requests, constraints=adapted.constraints, constraints_digest=""

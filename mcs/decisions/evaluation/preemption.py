@@ -96,7 +96,7 @@ class PreemptionPlanner:
         return tuple(dict.fromkeys(chain.from_iterable(victim_lists))) if victim_lists else ()
 
     def count_at_most(self, shape: EquivalenceClass) -> Column:
-        """Return the result of `count_replicas` for each allowed cluster."""
+        """Return how many such pods fit in each allowed cluster after preemption."""
         totals = np.zeros(len(self._columns.clusters), np.int64)
         for variant, flags in self._evaluator.list_variants(shape):
             rows = self._select_feasible(variant, flags)
@@ -172,7 +172,8 @@ class PreemptionPlanner:
         indexes, required = self._get_required(pods)
         free = columns.free[indexes, rows]
         mean = np.maximum(usage.amounts[indexes, rows] // np.maximum(usage.amounts[0, rows], 1), 1)
-        # Earlier bookings have already doomed the victims that make up for a negative amount.
+        # A negative free amount means that earlier bookings already require some victims. Those
+        # victims do not count as a cost of this pod.
         doomed = np.maximum(-(free // mean), 0).max(0)
         victims = np.maximum(-((free - required) // mean), 0).max(0) - doomed
         keys = (
@@ -269,7 +270,10 @@ class PreemptionPlanner:
 
 
 def _compute_free(free: Resources, pods: Iterable[VictimCandidate], sign: int = 1) -> Resources:
-    """Return a node's free resources without `pods`, or with them added if `sign` is -1."""
+    """Return a node's free resources after `pods` have left it.
+
+    If `sign` is -1, the pods are added to the node instead.
+    """
     left = dict(free)
     for each in pods:
         for name in left:

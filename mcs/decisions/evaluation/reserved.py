@@ -61,7 +61,7 @@ def get_tick_s(state: State) -> int:
 def get_reservation_time_s(state: State) -> int:
     """Return the current Unix time, rounded down to a tick.
 
-    The scheduler must evaluate all waiting pods again whenever this time changes.
+    The rounding lets the scheduler reuse results that depend on the time until the next tick.
     """
     now_s = get_log_time_unix_s(state)
     return now_s - now_s % get_tick_s(state)
@@ -136,7 +136,7 @@ class ReservedCapacity:
         fleet: The capacity from which honored reservations are subtracted.
         queue: The order of the waiting pods.
         limits: The limits against which honored reservations count.
-        on_change: The function to call when other reservations are honored.
+        on_change: The function to call when the set of honored reservations changes.
 
     Attributes:
         held: The reservations of the waiting pods, by the holder's UID.

@@ -2,7 +2,7 @@
 
 An ordinary pod fails as soon as a kubelet rejects it. An elected pod first tries the other
 clusters, whose kubelets may be configured differently. The scheduler's verdicts show which clusters
-are left, and the source's agent fails the pod when there are none (see `local_wait`).
+are left, and the source's agent fails the pod when there are none (see `lifecycle.local_wait`).
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ from mcs.projections.equivalence import EquivalenceClass
 
 
 class GroupCapacity(GangCapacity[EquivalenceClass], Protocol):
-    """A `GangCapacity` that can also count in all clusters at once."""
+    """A `GangCapacity` that can also count the fitting pods of all clusters in one call."""
 
     def count_at_most(self, shape: EquivalenceClass) -> Column:
         """Return an upper bound of `count_replicas` for each allowed cluster."""
@@ -99,7 +99,7 @@ class FreeGangCapacity:
 
 
 class ConstrainedGangCapacity:
-    """A `GangCapacity` that offers only the part of another that the constraints allow."""
+    """A wrapper that limits a `GangCapacity` to the number of pods that the constraints allow."""
 
     def __init__(self, evaluator: Evaluator, capacity: GangCapacity[EquivalenceClass]) -> None:
         self._evaluator = evaluator

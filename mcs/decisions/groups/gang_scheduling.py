@@ -216,7 +216,8 @@ def _list_member_clusters(
     for pods, count in counts.items():
         stage = evaluator.get_widest_stage(pods) if evaluator.features.topology_everywhere else pods
         flags[pods] = evaluator.filter_clusters(stage).flags
-        # This check only saves time. Older schedulers counted the saved work against their limits.
+        # This check only saves time. Older schemas must skip it, because their preemption search
+        # has a limit on its work, and saving work would change their decisions.
         if evaluator.features.whole_queue:
             room = np.minimum(capacity.count_at_most(pods), evaluator.count_allowed(pods))
             room *= flags[pods] & possible

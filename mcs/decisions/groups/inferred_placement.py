@@ -14,7 +14,7 @@ gang, the group never waits for a number of members, and a member that has start
 
 The source's agent lets a deferred member start in the source like any other pod. If that would
 split the group, the source gets the verdict `GROUP_ELSEWHERE`, and the agent waits longer first
-(see `local_wait`).
+(see `lifecycle.local_wait`).
 """
 
 from __future__ import annotations

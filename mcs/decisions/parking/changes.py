@@ -42,7 +42,8 @@ class ChangeTracker:
     Attributes:
         rows: The real nodes that have changed since a cycle last reached the end of the queue.
         placed: The node of each placement that the last cycle has decided, by placement ID.
-        quiet_version: The version of the state and of the reviews, if the last cycle had no result.
+        quiet_version: The version of the inputs of the last cycle, if that cycle decided nothing.
+            Later cycles with the same version can skip the queue (see `Wakeups.is_quiet`).
     """
 
     def __init__(self) -> None:
@@ -95,7 +96,11 @@ class ChangeTracker:
         return classes
 
     def compare_reservations(self, evaluator: Evaluator) -> tuple[set[Hint], set[int]]:
-        """Return the hints to signal and the rows that were released, since the last call."""
+        """Find the reservations that have changed or ended since the last call.
+
+        Return the hints for the source limits that those reservations counted against, and the rows
+        of the nodes that they held.
+        """
         nodes, before = evaluator.state.inventory.nodes, self._reservations
         if not (before or evaluator.reserved.held):
             return set(), set()
@@ -158,14 +163,20 @@ class ChangeTracker:
         if uids == []:
             return
         self.quiet_version = None
-        # If a deferred pod has changed since, it may have left the class that it has updated.
+        # A deferral updates the reasons of a whole class. If the deferred pod has changed since
+        # then, it may be in another class now. The updated class is then unknown, so all classes
+        # must be checked.
         is_known = uids is not None and changed.isdisjoint(uids)
         classes = map(queue.get_equivalence_class, uids or ())
         affected = lot.refusals.keys() & classes if is_known else lot.refusals
         lot.unexplained.update(lot.refusals[pods] for pods in affected)
 
     def _follow_placements(self, state: State) -> None:
-        """Wake the pods at a limit if a placement has ended or shrunk before a cycle counted it."""
+        """Wake the pods that wait for a source's limit, if a new placement has ended or shrunk.
+
+        The hint for the limit misses this change, because `PlacedPods` has not indexed the
+        placements of the last cycle yet.
+        """
         for id in self.placed:
             placement, charged = state.ledger.placements[id], state.inventory.placed.get(id)
             if charged is None or not placement.live or charged.requests != placement.requests:

@@ -107,7 +107,11 @@ class ParkingLot:
             each.discard(refusal)
 
     def forget_blocking_holder(self, clusters: Iterable[str], holder: str) -> None:
-        """Make the next deferrals check again the pods of some sources that have this blocker."""
+        """Reset `Refusal.blocking_holder` where it equals `holder`, so that it is computed again.
+
+        This affects only the pods whose source is in `clusters`. An empty `holder` selects the pods
+        that no reservation has blocked so far.
+        """
         for cluster in set(clusters):
             for refusal in self.by_source.get(cluster, ()):
                 if refusal.blocking_holder == holder:
@@ -123,7 +127,11 @@ class ParkingLot:
         return list(map(self.by_slot.__getitem__, slots.tolist()))
 
     def list_due(self, window: ReviewWindow, *, by_namespace: bool = False) -> list[Refusal]:
-        """Return the refusals whose review, or whose namespace's review, falls into a window."""
+        """Return the refusals whose periodic review is due (see `queue.reviews`).
+
+        By default, this is the review of the reasons for waiting. With `by_namespace`, it is the
+        review of the namespace's reservation.
+        """
         if not self.refusals:
             return []
         is_due = window.select(self.table.phases[:, int(by_namespace)])

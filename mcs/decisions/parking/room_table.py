@@ -110,11 +110,11 @@ class RoomTable:
             del self.priorities[priorities]
 
     def select_fitting(self, evaluator: Evaluator, slots: Rows, rows: Rows) -> Rows:
-        """Return the slots of which one pod fits on one of these real nodes."""
+        """Return the slots of the classes whose next pod fits on any of these real nodes."""
         return slots[self.count_fitting(evaluator, slots, rows, is_exact=False) > 0]
 
     def select_fitting_new_nodes(self, columns: CapacityColumns, rows: Rows) -> Rows:
-        """Return the slots of which one pod fits on one of these prospective nodes."""
+        """Return the slots of the classes whose next pod fits on any of these prospective nodes."""
         slots = np.flatnonzero(self.is_used)
         return slots[self._count(columns, slots, rows, columns.free[:, rows], is_exact=False) > 0]
 
@@ -130,9 +130,10 @@ class RoomTable:
         rooms: dict[tuple[int, ...], Matrix] = {(): free}
         for each in filter(None, self.priorities):
             freed = evaluator.running.get_preemptible(each).amounts[:, rows] * is_unreserved
-            # The sum can overflow, and a pod can always use the capacity that is already free.
+            # If the sum overflows, fall back to the capacity that is free without preemption.
             rooms[each] = np.maximum(free + freed, free)
-        # Most classes exceed even the largest amounts, so their profiles need no further work.
+        # Most classes request more than any of these nodes has free. Rule those classes out first,
+        # which avoids evaluating their node filters.
         largest = np.max([room.max(1, initial=0) for room in rooms.values()], 0)
         is_possible = np.ones(len(slots), np.bool_)
         for index, amounts in self._list_requests(columns):
@@ -196,7 +197,7 @@ class RoomTable:
 
 
 def compute_room_need(evaluator: Evaluator, refusal: Refusal) -> RoomNeed:
-    """Return the room without which a refused class certainly stays refused."""
+    """Return the minimum capacity that must be free before a refused class can fit."""
     pods, group = refusal.variant, refusal.group
     together = group.unplaced.count(refusal.pods) if group is not None else 0
     if refusal.is_silent or (refusal.is_for_whole_group and not together):

@@ -31,7 +31,7 @@ _CELLS_PER_EVALUATION: Final = 20_000
 
 
 class Wakeups:
-    """The connection between the parking lot and the active queue during one cycle."""
+    """The step of a cycle that adds new classes, and parked classes that may fit, to the queue."""
 
     def __init__(self, evaluator: Evaluator, queue: ActiveQueue, *, defers: bool) -> None:
         self._evaluator = evaluator
@@ -115,7 +115,11 @@ class Wakeups:
         return None
 
     def find_passed_outcome(self, group: GroupKey, rank: Rank) -> GangOutcome | None:
-        """Return the parked result of a group whose first turn has passed without an evaluation."""
+        """Return a group's last result if a member ahead of `rank` is parked, or else None.
+
+        A group is evaluated only in the turn of its first member. If the cycle has skipped that
+        turn, the later members must use the stored result.
+        """
         siblings = self.lot.by_group.get(group, ())
         return next((each.group for each in siblings if each.rank < rank), None)
 
@@ -138,7 +142,10 @@ class Wakeups:
             self._set_candidates(self._select(np.flatnonzero(self.lot.table.is_used)))
 
     def _dismiss_candidates(self) -> None:
-        """Test the candidates again, with the bookings and reservations up to the current turn."""
+        """Drop the candidates that no longer fit on any changed node.
+
+        The pods ahead of them may have booked or reserved the free capacity during this cycle.
+        """
         self._wasted_evaluations = 0
         held, lot = self._evaluator.reserved.held.values(), self.lot
         slots = np.fromiter(map(lot.slots.__getitem__, self._candidates), np.intp)

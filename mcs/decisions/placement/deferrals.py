@@ -40,7 +40,10 @@ class DeferralWriter:
         self._placed = placed
 
     def defer_due(self, lot: ParkingLot, reviews: ReviewWindow) -> bool:
-        """Explain the urgent and the reviewed classes. Return False if urgent classes remain."""
+        """Record the reasons that are urgent or due for review. Return False if work is left.
+
+        Reasons are urgent if a pod has no deferral yet, or if its agent must act on a change.
+        """
         if not lot.refusals:
             return True
         limit = 1 + MAX_VERDICTS // estimate_review_cost(self._state)

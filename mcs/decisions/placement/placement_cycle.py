@@ -54,7 +54,8 @@ StopCondition = Callable[[Turn], bool]
 class PlacementCycle:
     """The part of a scheduling cycle that places, defers and moves pods.
 
-    Without `defers`, the cycle records no reasons for waiting. No other decision depends on them.
+    To defer a pod is to record why it waits. If `defers` is false, the cycle skips that step, which
+    changes none of its other decisions.
 
     Attributes:
         placed: The node of each pod that the cycle has placed so far, by UID.
@@ -89,7 +90,8 @@ class PlacementCycle:
     def place_and_reserve(self) -> bool:
         """Place the pods that fit and update the reservations. Return False if work is left."""
         is_complete = self.take_turns()
-        # The placements of a full cycle rely on its reservations too, so those are always recorded.
+        # Record the changes of reservations even if the cycle ends early, because the placements so
+        # far rely on those changes.
         decisions = self._reservations.finish(is_complete=is_complete)
         return all(map(self._budget.try_add_decision, decisions)) and is_complete
 
@@ -111,7 +113,7 @@ class PlacementCycle:
         return [each for each in self._wakeups.lot.refusals.values() if not each.is_silent]
 
     def is_postponed(self, pods: EquivalenceClass) -> bool:
-        """Return whether a class gets another turn after the pods of other namespaces."""
+        """Return whether a class was postponed because its namespace has used its share."""
         return any(turn.pods is pods for turn in self._shares.postponed)
 
     @cached_property
@@ -222,7 +224,8 @@ class PlacementCycle:
             return False
         if attempt.places:
             wakeups.note_placed(attempt.places)
-            # The work for refused pods must not count, because it depends on what was parked.
+            # Only the work for placed pods counts. The work for refused pods depends on which
+            # classes were parked, and a cache must not influence where a cycle ends.
             if work := self.evaluator.work - work_before:
                 self._work += work
                 self._shares.charge(pods, work * self._shares.total // MAX_WORK)

@@ -87,11 +87,12 @@ class Placer:
         return self._place(turn, proxy, choice)
 
     def choose(self, pods: EquivalenceClass, proxy: Proxy) -> NodeChoice | None:
-        """Choose a node in the first stage that fits."""
+        """Choose a node in the first stage that fits (see `Constraint.list_stages`)."""
         evaluator = self._evaluator
         for stage in self.list_stages(pods) if pods.key.tried else evaluator.list_stages(pods):
             if stage.constraints is not pods.constraints:
-                # Each such stage is built anew for every pod, and has its own eligible nodes.
+                # A stage with its own node constraints, such as the zones of a spread rule, is
+                # expensive. It is built again for every pod, and needs its own node filter.
                 evaluator.work += len(evaluator.clusters) // _CLUSTERS_PER_UNIT_OF_WORK
             if (choice := self.choose_in_stage(stage, proxy)) is not None:
                 return choice

@@ -48,9 +48,11 @@ class NamespaceShares:
         cycle_bytes = min(PLACING_BYTES, evaluator.state.policy.cycle_bytes)
         self._share = cycle_bytes // max(1, namespace_count)
         self._spent: dict[tuple[str, str], int] = {}
-        # The requests of the postponed pods, and of the pods that have overtaken them.
+        # The summed requests of the postponed pods, and of the pods that were placed before them
+        # although they are further back in the queue.
         self._demand: Counter[str] = Counter()
-        # For each resource, the least amount that any postponed class could use.
+        # Each postponed class has room for a certain amount of each resource. This holds the
+        # smallest of those amounts, by resource.
         self._room: dict[str, int] = {}
 
     def charge(self, pods: EquivalenceClass, size: int) -> None:
@@ -65,7 +67,10 @@ class NamespaceShares:
         return self.is_active and (pods.key.source, pods.key.namespace) in self.over_share
 
     def try_postpone(self, turn: Turn) -> bool:
-        """Postpone the rest of a class if its pods fit without preemption and need no others."""
+        """Postpone the remaining pods of a class if that is safe, and return whether it was.
+
+        The next pod must fit without preemption, and must have neither a group nor stages.
+        """
         pods, evaluator = turn.pods, self._evaluator
         if pods.key.group or not self._may_postpone_more():
             return False
@@ -83,7 +88,7 @@ class NamespaceShares:
         return True
 
     def try_overtake(self, places: Iterable[tuple[EquivalenceClass, NodeChoice]]) -> bool:
-        """Count one pod of each class, and return whether all postponed pods still fit."""
+        """Add these placements to the demand, and return whether all postponed pods still fit."""
         if not self.postponed:
             return True
         if len(self.postponed) >= _MAX_POSTPONED_CLASSES:
@@ -96,8 +101,9 @@ class NamespaceShares:
         return len(self.postponed) < _MAX_POSTPONED_CLASSES and self._has_room()
 
     def _has_room(self) -> bool:
-        # On one node, other pods displace at most as many pods of a class as their requests are
-        # worth in all resources together, plus one. The resource `pods` accounts for that one.
+        # This estimate is conservative. A pod that requests twice the CPU of a postponed pod
+        # displaces two such pods, and the effects of all resources are added up. Rounding can
+        # displace one more pod on each node, which the resource `pods` accounts for.
         percentages = (-(-100 * self._demand[name] // room) for name, room in self._room.items())
         return sum(percentages) <= 100
 

@@ -12,7 +12,10 @@ from mcs.projections.equivalence import EquivalenceClass, QueueOrder
 
 
 class Turn(msgspec.Struct, order=True, gc=False):
-    """The next pod of an equivalence class, and the sort keys of the pods that follow it."""
+    """A pod's entry in the queue, which gives the pod one attempt to be placed.
+
+    `following` yields the sort keys of the later pods in the same equivalence class.
+    """
 
     rank: Rank
     uid: str
@@ -35,7 +38,10 @@ class ActiveQueue:
         self._position: Rank | None = ()
 
     def add(self, pods: EquivalenceClass) -> None:
-        """Give a class its turn, unless it was added before or the cycle has passed its rank."""
+        """Add the first pod of a class to the queue.
+
+        Do nothing if the class was added before, or if the cycle has already passed the pod's rank.
+        """
         if pods not in self._added:
             self._added.add(pods)
             following = iter(pods.orders)

@@ -32,7 +32,11 @@ _SHORTEST_PERIOD_MS: Final = 1024
 
 
 class ReviewWindow(NamedTuple):
-    """The log time since the last cycle, and the period of the reviews, or 0 for every cycle."""
+    """The span of log time since the last cycle. The reviews within this span are due.
+
+    `period_ms` is the time between two reviews of the same pod or namespace. If it is 0, all
+    reviews are due in every cycle.
+    """
 
     after_ms: int
     until_ms: int

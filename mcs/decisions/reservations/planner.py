@@ -75,7 +75,7 @@ class ReservationPlanner:
 
     Attributes:
         is_active: Whether the policy allows reservations. If not, callers may skip this object.
-        reviews: The pods whose periodic review falls into this cycle.
+        reviews: The window that determines which namespaces are reviewed in this cycle.
         change_count: How often a reservation has begun, moved or ended in this cycle.
         spare_reviews: How many further pods get a review at once, because a reservation has ended.
     """
@@ -284,7 +284,7 @@ class ReservationPlanner:
         return min(self._now_s + (patience_s << doublings), MAX_AMOUNT)
 
     def _has_review(self, proxy: Proxy) -> bool:
-        """Return whether the periodic review of its namespace includes a pod without nodes.
+        """Return whether a pod without a reservation may search for nodes in this cycle.
 
         Each review includes the first candidates of the namespace. If these find no nodes, the
         other candidates take turns from one review to the next.
