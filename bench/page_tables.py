@@ -23,6 +23,8 @@ _SMALL: Final = "5 clusters of 100 nodes, 10,000 pods in total"
 _MEDIUM: Final = "20 clusters of 1,000 nodes, 200,000 pods in total"
 _LARGE: Final = "100 clusters of 5,000 nodes, 2,000,000 pods in total"
 _POD_TABLE: Final = "pod table, 100,000 pods"
+_FULL: Final = "10 x 100 nodes, backlog 10,000"
+_MANY_CLUSTERS: Final = "100 x 100 nodes, backlog 10,000"
 
 TABLES: Final = {
     "startup": (
@@ -41,6 +43,35 @@ TABLES: Final = {
             "Decision latency at 1,000 pods/s, p99", "pipeline", "1000 pods/s: p99, sync always"
         ),
         PageRow("Highest throughput", "pipeline", "saturation, sync always"),
+    ),
+    "full_fleet": (
+        PageRow(
+            "Cycle after one pod ends, median", "full_fleet", f"{_FULL}: cycle after one pod ends"
+        ),
+        PageRow(
+            "Cycle after heartbeats only, median", "full_fleet", f"{_FULL}: cycle after heartbeats"
+        ),
+        PageRow(
+            "Growth of a cycle with ten times the backlog",
+            "full_fleet",
+            "ten times the backlog: growth of a cycle",
+        ),
+        PageRow(
+            "Growth of a cycle with ten times the nodes",
+            "full_fleet",
+            "ten times the nodes: growth of a cycle",
+        ),
+        PageRow("Cycle with 100 clusters, p99", "full_fleet", f"{_MANY_CLUSTERS}: cycle, p99"),
+        PageRow(
+            "Two scheduler processes with 100 clusters",
+            "full_fleet",
+            f"{_MANY_CLUSTERS}, two schedulers: takeovers",
+        ),
+        PageRow(
+            "Log growth per ended pod with ten times the backlog",
+            "full_fleet",
+            "10 x 100 nodes, backlog 100,000: log for one ended pod",
+        ),
     ),
     "memory": (
         PageRow(_SMALL, "scale", "memory, highest, small"),
