@@ -15,7 +15,7 @@ import msgspec
 from bench.fleet_generator import FleetSize, InMemoryFleet
 from bench.report import median, percentile
 
-_HEARTBEAT_CYCLES = 7
+_HEARTBEAT_CYCLES = 16
 
 
 class CycleCosts(msgspec.Struct, frozen=True, kw_only=True):
@@ -26,6 +26,7 @@ class CycleCosts(msgspec.Struct, frozen=True, kw_only=True):
         per_end_ms: The mean total duration of the cycles that one ended pod causes.
         p99_ms: The 99th percentile of the durations of those cycles.
         after_heartbeats_ms: The median duration of a cycle after heartbeats only.
+        mean_after_heartbeats_ms: The mean duration, which includes the periodic reviews.
         longest_ms: The duration of the longest cycle, including the cycles that fill the fleet.
         per_end_kb: The mean size of the decision frames that one ended pod causes.
         placed_per_end: The mean number of placements that one ended pod causes.
@@ -37,6 +38,7 @@ class CycleCosts(msgspec.Struct, frozen=True, kw_only=True):
     per_end_ms: float
     p99_ms: float
     after_heartbeats_ms: float
+    mean_after_heartbeats_ms: float
     longest_ms: float
     per_end_kb: float
     placed_per_end: float
@@ -59,6 +61,7 @@ def measure_cycles(fleet: InMemoryFleet, ends: int) -> CycleCosts:
         per_end_ms=1000 * sum(cycle.total_s for cycle in cycles) / ends,
         p99_ms=1000 * percentile([cycle.total_s for cycle in cycles], 99),
         after_heartbeats_ms=1000 * median(after_heartbeats_s),
+        mean_after_heartbeats_ms=1000 * sum(after_heartbeats_s) / _HEARTBEAT_CYCLES,
         longest_ms=1000 * fleet.longest_cycle_s,
         per_end_kb=appended_bytes / 1000 / ends,
         placed_per_end=sum(len(cycle.placed) for cycle in cycles) / ends,

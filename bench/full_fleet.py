@@ -37,6 +37,7 @@ _ROOT: Final = Path(__file__).parents[1]
 _RESULTS: Final = (
     ("cycle after one pod ends", "after_end_ms", "ms"),
     ("cycle after heartbeats", "after_heartbeats_ms", "ms"),
+    ("cycle after heartbeats, mean", "mean_after_heartbeats_ms", "ms"),
     ("all cycles for one ended pod", "per_end_ms", "ms"),
     ("cycle, p99", "p99_ms", "ms"),
     ("cycle, longest since the start", "longest_ms", "ms"),
@@ -63,10 +64,10 @@ class FleetCase(NamedTuple):
 
 
 CASES: Final = {
-    "basic": FleetCase(FleetSize(10, 100, 10_000), 30, 30),
+    "basic": FleetCase(FleetSize(10, 100, 10_000), 200, 30),
     "clusters": FleetCase(FleetSize(100, 100, 10_000), 200, 200),
-    "backlog": FleetCase(FleetSize(10, 100, 100_000), 30, 10),
-    "nodes": FleetCase(FleetSize(10, 1000, 10_000), 30, 10),
+    "backlog": FleetCase(FleetSize(10, 100, 100_000), 200, 10),
+    "nodes": FleetCase(FleetSize(10, 1000, 10_000), 200, 10),
 }
 """The basic case, and the cases in which the named quantity is ten times as large."""
 SHORT_CASES: Final = {

@@ -139,8 +139,8 @@ def evaluate_in_queue_order(state: State, proxy: Proxy) -> tuple[TrialCycle, Pod
     placed = {each.uid: each for each in trial.list_placements()}
     if proxy.uid not in placed:
         return trial, trial.evaluate(proxy)
-    # The pod's own booking would distort the verdicts. The deciding turn is known only afterwards,
-    # because a turn can be postponed, so a second cycle stops right before that turn.
+    # The first cycle has found the turn that places the pod, but has also booked the pod. That
+    # booking would distort the verdicts, so run a second cycle that stops right before this turn.
     before = TrialCycle(state)
     before.run_turns(turns - 1)
     group = trial.find_group_outcome(proxy)

@@ -1,6 +1,6 @@
 """An index of the elected pods that use capacity, by node and by source.
 
-Only preemption and the limits of sources need this index, so it is built on first use. After that,
+Only preemption, reservations and source limits need this index, so it is built on first use. Later,
 an update reads only the placements that have changed.
 """
 

@@ -18,12 +18,11 @@ from mcs.decisions.capacity.drained import DrainedCapacity
 from mcs.decisions.capacity.kernel import Matrix
 from mcs.decisions.capacity.node_columns import CapacityColumns, ClusterTotals
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, add_required_affinity_term
-from mcs.decisions.capacity.shapes import EligibleNodes, EmptyFit, PassFlags, PodShapeCapacity
+from mcs.decisions.capacity.shapes import EligibleNodes, PassFlags, PodShapeCapacity
 from mcs.decisions.policies.best_fit import BestFit
 from mcs.decisions.policies.candidates import Candidates, Column, Scoring
 from mcs.decisions.policies.sums import ReplicaScoreFormula
 from mcs.events.constraints import Constraints
-from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict
 from mcs.projections.nodes import NodeState, NodeTable
 from mcs.quantities import Resources
 
@@ -46,16 +45,14 @@ _encoder = msgspec.json.Encoder(order="sorted")
 
 
 class ClusterFit(NamedTuple):
-    """How many identical pods fit in a cluster, with the verdict and node for the next pod.
+    """How many identical pods fit in a cluster, with the node for the next pod.
 
     Attributes:
         total: The number of such pods that fit.
-        verdict: The verdict for the next such pod.
         node: The node to book, or an empty string if the pod does not fit.
     """
 
     total: int
-    verdict: Verdict
     node: str
 
 
@@ -297,11 +294,6 @@ class ClusterScores:
             price=self.columns.prices.__getitem__,
         )
 
-    def get_verdict(self, shape: PodShapeCapacity, cluster: int) -> Verdict:
-        """Return the verdict on whether one more pod fits in the cluster with this index."""
-        shape.update((cluster,))
-        return shape.get_verdict(cluster)
-
     def compute_cluster_fit(
         self, requests: Resources, constraints: Constraints, cluster: str
     ) -> ClusterFit:
@@ -312,15 +304,14 @@ class ClusterScores:
         """Return the result of `compute_cluster_fit` for a capacity tracker."""
         number = self.columns.numbers.get(cluster)
         if number is None:
-            return ClusterFit(0, Excluded(reason=Exclusion.NO_NODES), "")
-        verdict, total = self.get_verdict(shape, number), int(shape.replicas[number])
-        return ClusterFit(
-            total, verdict, shape.find_best_node(number) if isinstance(verdict, Fits) else ""
-        )
+            return ClusterFit(0, "")
+        shape.update((number,))
+        total = int(shape.replicas[number])
+        return ClusterFit(total, shape.find_best_node(number) if total > 0 else "")
 
-    def get_empty_fit(self, shape: PodShapeCapacity, cluster: str) -> EmptyFit:
-        """Return how many pods of a shape would fit in an empty cluster, and on how many nodes."""
-        return shape.get_empty_fit(self.columns.numbers[cluster])
+    def count_when_empty(self, shape: PodShapeCapacity, cluster: str) -> int:
+        """Return how many pods of a shape would fit in a cluster if nothing else ran there."""
+        return shape.count_when_empty(self.columns.numbers[cluster])
 
     def select_suitable_nodes(
         self, shape: PodShapeCapacity, cluster: str, names: Iterable[str]

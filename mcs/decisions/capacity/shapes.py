@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
 import numpy as np
 import numpy.typing as npt
@@ -29,13 +29,6 @@ from mcs.quantities import MAX_AMOUNT, PODS, Resources
 T = TypeVar("T", str, Excluded)
 PassFlags = npt.NDArray[np.bool_]
 """An array with one flag per cluster or node that says whether it passes the filters."""
-
-
-class EmptyFit(NamedTuple):
-    """How many identical pods would fit in a cluster if nothing else ran, and on how many nodes."""
-
-    pods: int
-    nodes: int
 
 
 class EligibleNodes:
@@ -85,8 +78,8 @@ class PodShapeCapacity:
         # cluster is cached only if the result is the same for all of its nodes, because one flag
         # for each node would need too much memory.
         self._uniform_sizes: dict[int, tuple[int, str]] = {}
-        # For each cluster, the version of its nodes and the result of `get_empty_fit`.
-        self._empty_fits: dict[int, tuple[int, EmptyFit]] = {}
+        # For each cluster, the version of its nodes and the result of `count_when_empty`.
+        self._empty_fits: dict[int, tuple[int, int]] = {}
         # The last result of `list_verdicts`, with the version of the capacity.
         self._verdicts: tuple[object, list[Verdict | None]] = None, []
         self._changes: Column | None = None
@@ -315,14 +308,13 @@ class PodShapeCapacity:
                     reasons[reason] += count
         return _find_most_common(reasons) if reasons else Excluded(reason=Exclusion.NO_NODES)
 
-    def get_empty_fit(self, cluster: int) -> EmptyFit:
+    def count_when_empty(self, cluster: int) -> int:
         """Return how many such pods would fit on a cluster's nodes if nothing else ran there."""
         version, cached = self._columns.node_reports[cluster], self._empty_fits.get(cluster)
         if cached is None or cached[0] != version:
             counts = np.minimum(self._count_on_empty_nodes(cluster).min(0), MAX_REPLICAS)
             counts = counts[self.get_eligible_flags(cluster)]
-            fit = EmptyFit(int(counts.sum()), int(np.count_nonzero(counts)))
-            cached = self._empty_fits[cluster] = version, fit
+            cached = self._empty_fits[cluster] = version, int(counts.sum())
         return cached[1]
 
     def find_suitable_rows(self, clusters: PassFlags) -> PassFlags:

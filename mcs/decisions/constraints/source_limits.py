@@ -123,13 +123,13 @@ class SourceLimits(Constraint):
 
     def book(self, booking: PodBooking) -> None:
         """Count a pod against the limits of its source."""
-        self.add_usage(booking.pods.key.source, booking.node.target, booking.pods.requests, 1)
+        self._add_usage(booking.pods.key.source, booking.node.target, booking.pods.requests, 1)
 
     def unbook(self, booking: PodBooking) -> None:
         """Stop counting a pod against the limits of its source."""
-        self.add_usage(booking.pods.key.source, booking.node.target, booking.pods.requests, -1)
+        self._add_usage(booking.pods.key.source, booking.node.target, booking.pods.requests, -1)
 
-    def add_usage(self, source: str, target: str, requests: Resources, count: int) -> None:
+    def _add_usage(self, source: str, target: str, requests: Resources, count: int) -> None:
         """Count a number of identical pods against a limit. The number may be negative."""
         if limits := self.get_limits(source).get(target):
             if (source, target) not in self._used:

@@ -263,7 +263,7 @@ def _count_when_empty(
 ) -> int:
     """Return how many identical pods would fit in a cluster if it were empty and scaled up."""
     pods = evaluator.adapt(pods, cluster)
-    count = evaluator.scores.get_empty_fit(evaluator.get_shape(pods), cluster).pods
+    count = evaluator.scores.count_when_empty(evaluator.get_shape(pods), cluster)
     if not state.inventory.prospects.pools:
         return count
     rule = get_source_rule(state, cluster, pods.key.source)

@@ -132,7 +132,7 @@ class ParkingLot:
         By default, this is the review of the reasons for waiting. With `by_namespace`, it is the
         review of the namespace's reservation.
         """
-        if not self.refusals:
+        if not self.refusals or window.is_empty:
             return []
         is_due = window.select(self.table.phases[:, int(by_namespace)])
         return self.list_in_slots(np.flatnonzero(is_due & self.table.is_used))

@@ -36,7 +36,7 @@ from mcs.decisions.placement.relocation import relocate_stuck_pods
 from mcs.decisions.placement.shares import NamespaceShares
 from mcs.decisions.placement.verdicts import set_source_signal
 from mcs.decisions.queue.active_queue import ActiveQueue, Turn
-from mcs.decisions.queue.reviews import get_review_window
+from mcs.decisions.queue.reviews import ReviewWindow, get_review_window
 from mcs.decisions.reservations.demand import Demand
 from mcs.decisions.reservations.planner import ReservationPlanner
 from mcs.projections.equivalence import EquivalenceClass
@@ -70,8 +70,7 @@ class PlacementCycle:
         self._budget = budget
         self._work = 0
         self._defers = defers
-        self._reviews = get_review_window(state)
-        self._reservations = ReservationPlanner(state, evaluator, self._reviews)
+        self._reservations = ReservationPlanner(state, evaluator)
         self._queue = ActiveQueue(evaluator.queue)
         self._shares = NamespaceShares(evaluator, self._count_namespaces())
         self._end = budget.bytes + self._shares.total
@@ -120,6 +119,10 @@ class PlacementCycle:
     def _wakeups(self) -> Wakeups:
         return Wakeups(self.evaluator, self._queue, defers=self._defers)
 
+    @cached_property
+    def _reviews(self) -> ReviewWindow:
+        return get_review_window(self._state)
+
     def _count_namespaces(self) -> int:
         return len(self._state.backlog.queue.namespaces)
 
@@ -157,7 +160,7 @@ class PlacementCycle:
         """Yield the turns of the classes that could fit or that take part in reservations."""
         queue, wakeups, reservations = self._queue, self._wakeups, self._reservations
         wakeups.begin()
-        if reservations.is_active:
+        if reservations.is_active and wakeups.lot.refusals:
             self._enqueue_for_reservations()
         seen_changes, parked, held = 0, wakeups.lot.refusals, self.evaluator.reserved.held
         while True:

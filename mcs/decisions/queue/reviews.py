@@ -19,6 +19,7 @@ import numpy as np
 from mcs.decisions.capacity.shapes import PassFlags
 from mcs.decisions.policies.candidates import Column
 from mcs.projections.state import State
+from mcs.quantities import MAX_AMOUNT
 
 VERDICTS_PER_S: Final = 16
 """The rate at which reviews evaluate pairs of a class and a cluster, within a factor of two."""
@@ -26,7 +27,10 @@ VERDICTS_PER_S: Final = 16
 _SHORT_QUEUE_S: Final = 4
 """A queue whose period would be shorter than this is reviewed in every cycle."""
 
-_CLUSTERS_PER_BATCH: Final = 8
+_BATCH_MS: Final = 4096
+"""Reviews take place in batches at this interval, because the reviews of one cycle share work."""
+
+_CLUSTERS_PER_VERDICT: Final = 8
 _NODES_PER_VERDICT: Final = 2000
 _SHORTEST_PERIOD_MS: Final = 1024
 
@@ -50,15 +54,16 @@ class ReviewWindow(NamedTuple):
             self.until_ms - get_review_phase(name)
         ) % self.period_ms < self.until_ms - self.after_ms
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether no review at all is due."""
+        return self.period_ms > 0 and self.after_ms == self.until_ms
+
     def select(self, phases: Column) -> PassFlags:
         """Return the result of `includes` for each of several results of `get_review_phase`."""
         if not self.period_ms:
             return np.ones(len(phases), np.bool_)
         return (self.until_ms - phases) % self.period_ms < self.until_ms - self.after_ms
-
-    def limit_period(self, longest_s: int) -> ReviewWindow:
-        """Return the same window with a period of at most about `longest_s`."""
-        return self._replace(period_ms=min(self.period_ms, _round_period(longest_s)))
 
 
 def get_review_phase(name: str) -> int:
@@ -71,16 +76,18 @@ def estimate_review_cost(state: State) -> int:
     nodes = sum(map(len, state.inventory.nodes.values()))
     clusters = len(state.membership.members)
     # The verdicts of all clusters are computed together, so further clusters add little work.
-    clusters = min(clusters, _CLUSTERS_PER_BATCH + clusters // _CLUSTERS_PER_BATCH)
+    clusters = min(clusters, _CLUSTERS_PER_VERDICT + clusters // _CLUSTERS_PER_VERDICT)
     return max(1, clusters + nodes // _NODES_PER_VERDICT)
 
 
-def get_review_window(state: State) -> ReviewWindow:
-    """Return the reviews that the next cycle has to do."""
+def get_review_window(state: State, longest_s: int = MAX_AMOUNT) -> ReviewWindow:
+    """Return the reviews that the next cycle has to do, at least about every `longest_s`."""
     period_s = len(state.backlog.queue.classes) * estimate_review_cost(state) // VERDICTS_PER_S
     is_long = period_s >= _SHORT_QUEUE_S and state.features.whole_queue
-    period_ms = _round_period(period_s) if is_long else 0
-    return ReviewWindow(state.last_cycle_ms, state.elapsed_ms, period_ms)
+    period_ms = _round_period(min(period_s, longest_s)) if is_long else 0
+    step_ms = min(period_ms, _BATCH_MS) or 1
+    after_ms, until_ms = state.last_cycle_ms, state.elapsed_ms
+    return ReviewWindow(after_ms - after_ms % step_ms, until_ms - until_ms % step_ms, period_ms)
 
 
 def _round_period(seconds: int) -> int:

@@ -90,9 +90,7 @@ class DemandFit:
         if sum(self._counts.values()) == 1:
             return any(name in self.shapes for name in clusters)
         return all(
-            sum(
-                self._scores.get_empty_fit(*each).pods for each in self._list_shapes(pods, clusters)
-            )
+            sum(self._scores.count_when_empty(*each) for each in self._list_shapes(pods, clusters))
             >= count
             for pods, count in self._counts.items()
         )

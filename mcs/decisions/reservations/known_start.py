@@ -9,8 +9,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from itertools import chain
 
 from mcs.decisions.capacity.drained import add_pod_slot
+from mcs.decisions.capacity.placed_pods import PlacedPods
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.reserved import get_reservation_time_s, get_tick_s
 from mcs.decisions.reservations.node_plan import compute_lack
@@ -25,7 +27,7 @@ def compute_known_start_s(state: State, evaluator: Evaluator, nodes: Sequence[Re
     start_s = 0
     for cluster in sorted({node.cluster for node in nodes}):
         in_cluster = {node.name: node for node in nodes if node.cluster == cluster}
-        endings = _list_endings(state, cluster, in_cluster)
+        endings = _list_endings(state, evaluator.running.placed, cluster, in_cluster)
         for name, node in in_cluster.items():
             lack = compute_lack(state, evaluator, node)
             for end_s, freed in sorted(endings[name], key=lambda ending: ending[0]):
@@ -40,19 +42,17 @@ def compute_known_start_s(state: State, evaluator: Evaluator, nodes: Sequence[Re
 
 
 def _list_endings(
-    state: State, cluster: str, nodes: dict[str, ReservedNode]
+    state: State, placed: PlacedPods, cluster: str, nodes: dict[str, ReservedNode]
 ) -> dict[str, list[tuple[int, Resources]]]:
     """Return the latest end and the requests of each pod with a deadline, by node."""
     endings: dict[str, list[tuple[int, Resources]]] = defaultdict(list)
     soon_s = get_reservation_time_s(state) + get_tick_s(state)
-    for id in state.ledger.living.get(cluster, ()):
-        charge = state.inventory.placed.get(id)
-        if charge is None or charge.node not in nodes:
-            continue
+    on_nodes = (placed.by_node.get((cluster, name), {}).items() for name in nodes)
+    for id, pod in chain.from_iterable(on_nodes):
         placement = state.ledger.placements[id]
         proxy = state.backlog.proxies.get(placement.uid)
         if proxy is not None and proxy.deadline_s:
             started_s = get_start_time(placement)
             end_s = (soon_s if started_s is None else min(started_s, soon_s)) + proxy.deadline_s
-            endings[charge.node].append((end_s, add_pod_slot(charge.requests)))
+            endings[pod.node].append((end_s, add_pod_slot(pod.requests)))
     return endings

@@ -27,6 +27,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from functools import cached_property
 from typing import Final
 
 import msgspec
@@ -36,7 +37,7 @@ from mcs.decisions.capacity.scale_up import was_created_by
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.reserved import HeldReservation, get_reservation_time_s, get_tick_s
 from mcs.decisions.queue.order import Rank
-from mcs.decisions.queue.reviews import ReviewWindow, get_review_phase
+from mcs.decisions.queue.reviews import ReviewWindow, get_review_phase, get_review_window
 from mcs.decisions.reservations.assignment import NodeId
 from mcs.decisions.reservations.demand import Demand
 from mcs.decisions.reservations.known_start import compute_known_start_s
@@ -75,14 +76,12 @@ class ReservationPlanner:
 
     Attributes:
         is_active: Whether the policy allows reservations. If not, callers may skip this object.
-        reviews: The window that determines which namespaces are reviewed in this cycle.
         change_count: How often a reservation has begun, moved or ended in this cycle.
         spare_reviews: How many further pods get a review at once, because a reservation has ended.
     """
 
-    def __init__(self, state: State, evaluator: Evaluator, reviews: ReviewWindow) -> None:
+    def __init__(self, state: State, evaluator: Evaluator) -> None:
         self.is_active = state.policy.reserve_after_s > 0
-        self.reviews = reviews.limit_period(get_tick_s(state))
         self.change_count = 0
         has_ended = any(
             uid not in evaluator.reserved.held and find_release_cause(state, uid)
@@ -105,6 +104,11 @@ class ReservationPlanner:
         self._taken: dict[str, set[str]] = {}
         self._taken_rows: list[int] = []
         self._decisions: dict[str, NodesReserved | NodesReleased] = {}
+
+    @cached_property
+    def reviews(self) -> ReviewWindow:
+        """The window that selects the namespaces whose reservations this cycle reviews."""
+        return get_review_window(self._state, get_tick_s(self._state))
 
     def keep_skipped_holder(self, until: Rank | None) -> Rank | None:
         """Keep the reservation of the next holder before `until` that has had no review.
