@@ -13,6 +13,7 @@ import asyncio
 import io
 import os
 import signal
+import socket
 import subprocess
 import sys
 import tarfile
@@ -130,6 +131,12 @@ def _ensure_nats_image(client: docker.DockerClient) -> None:
 
 def is_responding(host: str) -> bool:
     """Return whether a Docker engine responds at this address."""
+    # The Docker client leaves its socket open if it cannot connect. The resulting ResourceWarning
+    # would fail whichever test runs next, so try the connection first.
+    if host.startswith("unix://"):
+        with socket.socket(socket.AF_UNIX) as probe:
+            if probe.connect_ex(host.removeprefix("unix://")):
+                return False
     try:
         with closing(docker.DockerClient(base_url=host, timeout=5)) as client:
             return bool(client.ping())
