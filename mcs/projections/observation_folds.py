@@ -213,15 +213,15 @@ def _observe_proxy(
     if group and event.uid not in backlog.proxies and state.features.group_runs:
         name = (frame.cluster, event.namespace, group.name)
         run = choose_run(backlog.queue.runs.get(name, {}), group)
-    features = get_features(min(frame.schema, state.schema))
-    shares = state.features.shared_constraints
+    active = state.features
+    features = active if frame.schema >= state.schema else get_features(frame.schema)
     backlog.observe(
         frame.cluster,
         event,
         resync,
         can_be_held=features.ungated_pods,
         shares_reasons=features.shared_reasons,
-        share_constraints=shares,
+        share_constraints=active.shared_constraints,
     )
     if run is not None:
         inherit_gang_failures(state, backlog.proxies[event.uid])

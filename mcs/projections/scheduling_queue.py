@@ -6,7 +6,6 @@ Pods are ordered by descending priority, then by creation timestamp, then by UID
 from __future__ import annotations
 
 import heapq
-from collections import Counter
 from collections.abc import Mapping
 
 import msgspec
@@ -48,7 +47,7 @@ class SchedulingQueue:
         self.settling: SortedList[tuple[int, str]] = SortedList()
         self.requeued: set[str] = set()
         self.now_ms = 0
-        self.namespaces: Counter[tuple[str, str]] = Counter()
+        self.namespaces: dict[tuple[str, str], int] = {}
         self.changes: ChangeLog[str] = ChangeLog()
         self.deferrals: ChangeLog[str] = ChangeLog()
         self._proxies = proxies
@@ -93,7 +92,8 @@ class SchedulingQueue:
         """Update the indexes after a proxy was added, changed or removed."""
         proxy = self._proxies.get(uid)
         self._requeue(uid, proxy)
-        self._regroup(uid, proxy)
+        if uid in self._group_by_uid or (proxy is not None and proxy.group is not None):
+            self._regroup(uid, proxy)
 
     def update_reasons(self, proxy: Proxy) -> None:
         """Update the indexes after a deferral, which does not change where any pod fits."""
@@ -112,10 +112,13 @@ class SchedulingQueue:
             if not pods.remove(order, reasons):
                 self._remove_class(pods)
         if proxy is not None and proxy.is_awaiting_placement:
-            pods = self.compute_equivalence_class(proxy)
-            if not pods.orders:
-                self.classes[pods.key] = pods
-                self.namespaces[proxy.source, proxy.namespace] += 1
+            key = self._build_key(proxy)
+            if (known := self.classes.get(key)) is not None:
+                pods = known
+            else:
+                pods = self.classes[key] = EquivalenceClass(key, proxy.requests, proxy.constraints)
+                namespace = proxy.source, proxy.namespace
+                self.namespaces[namespace] = self.namespaces.get(namespace, 0) + 1
             if pods.key.blocked:
                 self._schedule_next_expiry(proxy)
             self._add_to_class(pods, proxy)
@@ -123,12 +126,13 @@ class SchedulingQueue:
     def _add_to_class(self, pods: EquivalenceClass, proxy: Proxy) -> None:
         # A pod that has changed its class needs a new deferral, which names the new class.
         is_deferred = proxy.deferred is not None and proxy.deferred_class == pods.id
-        reasons = pods.add(proxy.queue_sort_key, proxy.waiting_reasons if is_deferred else None)
+        sort_key = proxy.queue_sort_key
+        reasons = pods.add(sort_key, proxy.waiting_reasons if is_deferred else None)
         if reasons is not None:
             # Pods that wait for the same reasons share one object that holds those reasons,
             # which saves memory when many pods wait.
             proxy.deferred = reasons.reasons
-        self._queued[proxy.uid] = (pods, proxy.queue_sort_key, reasons)
+        self._queued[proxy.uid] = (pods, sort_key, reasons)
 
     def _schedule_next_expiry(self, proxy: Proxy) -> None:
         # Each expiry requeues the proxy, which then schedules the following expiry.

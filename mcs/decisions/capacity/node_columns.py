@@ -25,6 +25,7 @@ FIRST_RANK: Final = (1 << RANK_BITS) - 1
 """The rank of the first node name in a cluster, which also bounds the nodes per cluster."""
 _MIN_CHANGES: Final = 1 << 16
 """The least capacity of the list of changes, unless that would exceed `_MAX_CHANGED_AMOUNTS`."""
+_FEW_ROWS: Final = 3
 _MAX_CHANGED_AMOUNTS: Final = 1 << 20
 UNKNOWN_RESOURCE: Final = "\0"
 """A resource name that no node has, which stands in for unknown resources."""
@@ -262,6 +263,8 @@ class CapacityColumns:
 
     def _read(self, changed: list[tuple[NodeUsageTable, int, Rows]]) -> None:
         """Recompute the free resources of the changed nodes from their usage in the inventory."""
+        if len(changed) <= _FEW_ROWS and all(self._is_current(*each) for each in changed):
+            return
         rows = np.concatenate([begin + each for _, begin, each in changed])
         used, end = np.zeros((len(self.resources), len(rows)), np.int64), 0
         for usage, _, each in changed:
@@ -279,6 +282,22 @@ class CapacityColumns:
         rows = rows[differs]
         self._record_changes(rows)
         self.free[:, rows] = free[:, differs]
+
+    def _is_current(self, usage: NodeUsageTable, begin: int, rows: Rows) -> bool:
+        """Return whether a few rows already match the inventory, as they do after a placement.
+
+        This check is several times faster than the array operations of `_read`.
+        """
+        if len(rows) > _FEW_ROWS or usage.rare or not self.names_unmet_requests:
+            return False
+        for row in rows.tolist():
+            taken = (self.offered[:, begin + row] - self.free[:, begin + row]).tolist()
+            used = [
+                usage.used[name].item(row) if name in usage.used else 0 for name in self.resources
+            ]
+            if taken != used:
+                return False
+        return True
 
     def _observe(self, number: int, rows: list[int], nodes: list[NodeState | None]) -> None:
         """Store new or changed nodes of a cluster, and recompute the data that depends on them."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from operator import attrgetter
 from typing import Final
 
 from mcs.decisions.constraints.constraint import FleetView, Hint
@@ -16,15 +17,16 @@ def _count_object_changes(fleet: FleetView, namespace: str) -> int:
     return fleet.state.objects.changes.get(namespace)
 
 
+_get_status: Final = attrgetter(
+    *("name", "lost", "left", "removed", "removing", "cordoned", "is_capacity_known"),
+    *("heartbeat.relay", "heartbeat.reservable_percent"),
+)
+
+
 def _describe_members(fleet: FleetView) -> object:
-    return [
-        (
-            (name, each.lost, each.left, each.removed, each.removing, each.is_capacity_known),
-            (each.cordoned, each.heartbeat.relay, each.heartbeat.reservable_percent),
-            each.cordons.copy(),
-        )
-        for name, each in fleet.state.membership.members.items()
-    ]
+    members = fleet.state.membership.members.values()
+    cordons = [(each.name, each.cordons.copy()) for each in members if each.cordons]
+    return [*map(_get_status, members)], cordons
 
 
 def _describe_nodes(fleet: FleetView) -> object:
