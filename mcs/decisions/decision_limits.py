@@ -1,6 +1,7 @@
 """The size limit of a single decision, which must fit into one message of the log.
 
-Decisions quote reports, and the reports of older agents can nearly fill a message themselves.
+Decisions copy data from the reports of agents, and a report of an older agent can nearly fill a
+message by itself.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ _SHORTENED_FIELDS: Final[dict[type[Decision], tuple[str, ...]]] = {
     NodesReleased: ("stalled_nodes", "paused_nodes"),
     CompactionStarted: ("erased_by",),
 }
-"""The fields that neither identify a pod nor restrict where it runs."""
+"""The fields that are safe to shorten, because they neither identify a pod nor restrict it."""
 
 
 def shorten_decision(event: Decision) -> Decision | None:
@@ -50,13 +51,14 @@ def shorten_decision(event: Decision) -> Decision | None:
     event = shorten_fields(event, _SHORTENED_FIELDS.get(type(event), ()))
     if isinstance(event, CompactionStarted):
         event = msgspec.structs.replace(event, clusters=_shorten_each(event.clusters))
-    # Later decisions repeat a placement and add to it, and they must fit too.
+    # A placement gets a lower limit, because later decisions such as `PlacementRestated` repeat its
+    # fields and add more. Those decisions must fit into a message too.
     limit = LARGE_DECISION_BYTES if isinstance(event, PodPlaced) else _MAX_DECISION_BYTES
     return event if measure_encoded_size(event) <= limit else None
 
 
 def shorten_verdicts(verdicts: dict[str, Verdict]) -> dict[str, Verdict]:
-    """Return a verdict for each of the same clusters, so that all verdicts fit into a frame.
+    """Shorten the verdicts so that they fit into one frame, without omitting any cluster.
 
     Call this before comparing the verdicts with the recorded ones. Otherwise they would always
     differ, and every cycle would defer the pod again.

@@ -44,8 +44,8 @@ class RoomKind(Enum):
     """The kind of capacity that a pod gets.
 
     Attributes:
-        CONTESTED: Room that is set aside for the excess of overcommitted nodes. Only a pod that may
-            preempt can take that room.
+        CONTESTED: Free capacity that is set aside for pods whose booked node has become
+            overcommitted. Only a pod that may preempt can take that capacity.
         NONE: The pod waits for a node in its source.
     """
 
@@ -61,9 +61,11 @@ class Demotion(Enum):
 
     Attributes:
         RETRY_ORDER: The cluster has failed to start the pod (see `constraints.backoff`).
-        STAGES: The stages of a constraint prefer the chosen cluster.
+        STAGES: A constraint, such as topology spread, tries the chosen cluster first (see
+            `Constraint.list_stages`).
         GROUP_SIZE: The cluster has no room for the whole group.
-        OTHER_MEMBERS: The other members of the group, including expected members, were decisive.
+        OTHER_MEMBERS: The chosen cluster is better for the other members of the pod's group,
+            including the members that are still expected.
     """
 
     RETRY_ORDER = auto()
@@ -93,7 +95,8 @@ class ClusterChoice(NamedTuple):
     """The cluster in which the cycle places a pod, and the reasons for that choice.
 
     Attributes:
-        scores: The scores that were compared. This is empty unless they decided.
+        scores: The score of each cluster that was compared. This is empty if the cluster was chosen
+            in another way, such as by preemption or for a whole group.
         demoted: The clusters that would have won by the pod's score alone.
         stage_rules: The names of the rules behind `Demotion.STAGES`.
     """
@@ -198,7 +201,10 @@ class TrialCycle:
         return [each for each in events if isinstance(each, PodPlaced) and not each.already_bound]
 
     def find_group_outcome(self, proxy: Proxy) -> GangOutcome | None:
-        """Return the result for a pod's group. A group that has had no turn keeps no bookings."""
+        """Return the result for a pod's group, or None if the pod has no group.
+
+        If the cycle has not reached the group yet, evaluate the group and cancel its bookings.
+        """
         if not _is_member(self._get_class(proxy.uid)):
             return None
         key = proxy.group_key

@@ -47,7 +47,7 @@ class NodeChooser:
         )
 
     def is_packed(self, requests: Resources) -> bool:
-        """Return whether the policy gives a pod with these requests the tightest node."""
+        """Return whether the policy packs a pod with these requests onto the fullest node."""
         # The second condition only saves time, because most pods name no accelerator.
         return (
             self._packing_policy is not None

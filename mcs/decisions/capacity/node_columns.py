@@ -24,7 +24,11 @@ from mcs.quantities import MAX_AMOUNT, PODS, Resources
 FIRST_RANK: Final = (1 << RANK_BITS) - 1
 """The rank of the first node name in a cluster, which also bounds the nodes per cluster."""
 _MIN_CHANGES: Final = 1 << 16
-"""The least capacity of the list of changes, unless that would exceed `_MAX_CHANGED_AMOUNTS`."""
+"""The minimum number of entries that the list of changes can hold.
+
+Each entry stores one amount per resource. With many resources, `_MAX_CHANGED_AMOUNTS` lowers this
+minimum.
+"""
 _FEW_ROWS: Final = 3
 _MAX_CHANGED_AMOUNTS: Final = 1 << 20
 UNKNOWN_RESOURCE: Final = "\0"
@@ -39,8 +43,8 @@ class CapacityColumns:
     recount.
 
     Attributes:
-        resources: The index of each resource in the arrays. Resources that only pods name have no
-            index. The indexes can change when a new list of changes starts.
+        resources: The index of each resource in the arrays. A resource that pods request but no
+            node offers has no index. The indexes can change when a new list of changes starts.
         rows: The range of rows of each cluster.
         ranges: The same ranges as pairs of start and end.
         kind: The `NodeKindRegistry` number of each node.
@@ -184,7 +188,7 @@ class CapacityColumns:
             self.set_aside(self._aside[0][:0], self._aside[1][:, :0])
 
     def merge_ranges(self, clusters: list[int]) -> list[slice]:
-        """Return the rows of some clusters as few ranges, because each range costs a numpy call."""
+        """Return the row ranges of some clusters, merging adjacent ranges to save numpy calls."""
         # New shapes often arrive together, and need the same clusters.
         if self._merged[0] != clusters:
             ranges: list[slice] = []
@@ -310,7 +314,8 @@ class CapacityColumns:
         ]
         kind = np.array([self.kinds.get_kind_number(node) for node in nodes], np.int64)
         before = [self.nodes[begin + row] for row in rows]
-        # The search for unused resources reads all nodes, which is not worth it for a few arrays.
+        # Finding the resources that no node offers anymore requires a pass over all nodes. That
+        # pass is worthwhile only if there are many resources.
         if len(self.resources) > MAX_COLUMNS:
             self._may_have_unused_resources |= not _list_resources(before) <= _list_resources(nodes)
         for row, node in zip(rows, nodes, strict=True):

@@ -44,7 +44,8 @@ class NodeKindRegistry:
         self.prices: list[int] = [DEAREST]
         self.has_label_choices = False
         self._numbers: dict[_Key, int] = {}
-        # For each label key, its distinct values, and the index of each kind's value among them.
+        # Each label key maps to a pair. The first item assigns a number to each distinct value of
+        # the label. The second item holds that number for each node kind.
         self._labels: dict[str, tuple[dict[str | None, int], Rows]] = {}
 
     def match(self, requirement: Requirement) -> npt.NDArray[np.bool_]:
@@ -94,8 +95,9 @@ def _parse_price(node: NodeState) -> int:
 class NodeFilter:
     """The check of which nodes satisfy a pod's node selector, affinity and tolerations.
 
-    `without_affinity` is the filter for the same constraints without their node affinity. With it,
-    a new affinity, such as the next zones of a spread constraint, is matched with arrays.
+    `without_affinity` is the filter for the same constraints without their node affinity. If it is
+    given, its results are reused, and only the affinity is evaluated, for all node kinds at once.
+    This speeds up spread constraints, which often produce a new affinity.
     """
 
     def __init__(

@@ -78,7 +78,7 @@ class PlacedPods:
 
 
 def add_pod_requests(total: Counter[str], requests: Resources, count: int = 1) -> None:
-    """Add the requests of `count` identical pods to a total, and their number to its `pods`."""
+    """Add the requests of `count` identical pods to `total`, and add `count` to `total[PODS]`."""
     for name, amount in requests.items():
         if name != PODS:
             total[name] += count * amount

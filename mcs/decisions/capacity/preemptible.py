@@ -48,12 +48,13 @@ class PreemptibleUsage:
     """The resources that the pods below a certain priority use on each node.
 
     Attributes:
-        priorities: That priority in each cluster.
-        amounts: The summed requests of those pods, by resource and row.
+        priorities: The priority of the preempting pod in each cluster.
+        amounts: The summed requests of the pods with a lower priority, by resource and row.
         lowest: The lowest priority of those pods in each row.
         highest: Their highest priority in each row.
         has_victims: For each cluster, whether it has any such pod.
-        free: The array of free capacity whose layout `amounts` has.
+        free: The array `CapacityColumns.free` for which `amounts` was built. If that array is
+            replaced, this object is outdated.
         seen: The number of entries of `CapacityColumns.reported` that the arrays include.
     """
 
@@ -125,7 +126,7 @@ class RunningPods:
             if is_large and len(cache) >= _MIN_CACHED_PRIORITIES:
                 cache.popitem()
             usage = cache[priorities] = PreemptibleUsage(columns, priorities)
-        # Refreshing the index of the elected pods can report further rows, so it must come first.
+        # Refresh the index of the elected pods first, because that can add rows to `reported`.
         _ = self.placed
         rows = columns.reported.list_since(usage.seen)
         usage.seen = columns.reported.count

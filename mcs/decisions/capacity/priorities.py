@@ -21,7 +21,7 @@ NO_PREEMPTION: Final = -(1 << 63)
 _MAX_CACHED_NAMES: Final = 1000
 
 _NO_CLASS: Final = ReportedPriorityClass(priority=0)
-"""The class of a pod that names none, in a cluster without a default class."""
+"""The PriorityClass of a pod without `priorityClassName`, if its cluster has no default class."""
 
 
 class ResolvedPriority(NamedTuple):

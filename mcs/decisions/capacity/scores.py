@@ -242,7 +242,8 @@ class ClusterScores:
     def get_cache(self, create: Callable[[], _T], version: object = None) -> _T:
         """Return a cache that lives as long as these scores, such as an index of running pods.
 
-        `create` identifies the cache. It is called again whenever `version` has changed.
+        The function `create` builds the cache, and is also the key under which it is stored. The
+        cache is built again whenever `version` has changed.
         """
         cached = self._caches.get(create)
         if cached is None or cached[0] != version:
@@ -301,7 +302,7 @@ class ClusterScores:
         return self.compute_shape_fit(self.get_shape_capacity(requests, constraints), cluster)
 
     def compute_shape_fit(self, shape: PodShapeCapacity, cluster: str) -> ClusterFit:
-        """Return the result of `compute_cluster_fit` for a capacity tracker."""
+        """Return how many pods of a shape fit in a cluster, and the node for the next pod."""
         number = self.columns.numbers.get(cluster)
         if number is None:
             return ClusterFit(0, "")

@@ -318,7 +318,7 @@ class PodShapeCapacity:
         return cached[1]
 
     def find_suitable_rows(self, clusters: PassFlags) -> PassFlags:
-        """Return for each row whether such a pod would fit on the empty node, in some clusters."""
+        """Return for each node whether it is in `clusters`, and could run such a pod when empty."""
         self.eligible.update(np.flatnonzero(clusters).tolist())
         columns = self._columns
         flags: PassFlags = self.eligible.rows & clusters[columns.place]

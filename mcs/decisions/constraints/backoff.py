@@ -42,7 +42,10 @@ class BackoffConstraint(Constraint):
         return pods.source, pods.namespace, pods.pin, pods.blocked
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
-        """Return the hints for the namespace's back-offs, and for the objects that can end one."""
+        """Return the hints for the namespace's back-offs and objects.
+
+        A changed object, such as a new ServiceAccount, can end the back-off of a pod.
+        """
         return watch_namespace(pods.key.namespace), Hint(
             _get_backoff_reasons, (pods.key.source, pods.key.namespace)
         )

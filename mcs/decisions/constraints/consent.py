@@ -35,7 +35,7 @@ class ConsentConstraint(Constraint):
     """The rule that a remote pod must keep the Services and the identity that its source lends."""
 
     def find_exclusion(self, pods: EquivalenceClass, target: ClusterMember) -> Excluded | None:
-        """Exclude a target that the source has not named, or that has no relay."""
+        """Exclude a target that the namespace does not allow, or that lacks a needed relay."""
         access = get_source_access(self.state.objects, pods.key, target)
         return check_consent(self.state.objects, pods.key, target, access)
 

@@ -94,7 +94,7 @@ class Constraint:
         self.state = fleet.state
 
     def applies_to(self, pods: EquivalenceClass) -> bool:
-        """Return False if the rule has no effect on these pods, which saves the other calls."""
+        """Return whether the rule affects these pods. If not, the evaluator skips the rule."""
         return True
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
@@ -154,12 +154,16 @@ class Constraint:
         """Stop counting a pod that was booked in this cycle, or that was placed earlier."""
 
     def list_booking_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
-        """Return the hints of the refused pods that may fit once one of these pods is placed."""
+        """Return the hints that count as changed when one of these pods is placed.
+
+        The cycle then retries the refused pods that depend on those hints. For example, placing one
+        replica can allow another replica to satisfy its spread constraint.
+        """
         return self.list_hints(pods)
 
     def explain(self, pods: EquivalenceClass, verdicts: VerdictsByCluster) -> VerdictsByCluster:
-        """Return new verdicts for the clusters that the rule's stages or counts rule out.
+        """Return new verdicts for the clusters that `list_stages` or `count_allowed` excludes.
 
-        `verdicts` has the results so far. It can cover only some of the clusters.
+        `verdicts` has the results so far. Some clusters may be missing from it.
         """
         return {}

@@ -57,7 +57,7 @@ class NodePoolConstraint(Constraint):
         return self._requirements[key]
 
     def explain(self, pods: EquivalenceClass, verdicts: VerdictsByCluster) -> VerdictsByCluster:
-        """Name the back-off of a pool that would fit the pods, in each cluster that is full."""
+        """Return a back-off verdict for each cluster where only a backed-off pool fits the pods."""
         state, changed = self.state, dict[str, Verdict]()
         for key, backoff in state.rests.get_node_pool_backoffs(state.elapsed_ms).items():
             cluster, name = key
@@ -86,7 +86,11 @@ def list_closed_pools(state: State, source: str) -> tuple[str, ...]:
 
 
 def list_closed_pools_that_fit(state: State, proxy: Proxy, target: str) -> Iterable[str]:
-    """Return the pools of a target that could run an adapted pod, but are closed to its source."""
+    """Return the node pools of a target that could run a pod, but are closed to its source.
+
+    `proxy` must have the requests and constraints that it has in the target (see
+    `Evaluator.adapt_proxy`).
+    """
     rule = get_source_rule(state, target, proxy.source)
     for (cluster, name), pool in sorted(state.inventory.prospects.pools.items()):
         if cluster == target and not rule.allows_scale_up(name):

@@ -21,7 +21,7 @@ class PinConstraint(Constraint):
         return Excluded(reason=reason, detail=pods.key.pin)
 
     def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
-        """Return the pin, and whether it stems from a group."""
+        """Return the cluster to which the pods are pinned, and whether their group chose it."""
         return pods.pin, pods.led
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:

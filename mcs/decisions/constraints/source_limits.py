@@ -1,7 +1,8 @@
 """Keeps the pods of each source within the limits that a target allows it.
 
-A source uses the requests of its delegates that are booked or running in the target, in all
-namespaces. As with a ResourceQuota, a pod never preempts others in order to stay within a limit.
+The usage of a source is the sum of the requests of its delegates that are booked or running in the
+target, in all namespaces. As with a ResourceQuota, a pod never preempts others in order to stay
+within a limit.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ class SourceLimits(Constraint):
         return [watch_limit(pods.key.source, self.fleet.clusters[number]) for number in full]
 
     def list_booking_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
-        """Return no hints, because a placement only uses up a limit."""
+        """Return no hints, because a placement never frees a part of a limit for other pods."""
         return ()
 
     def get_limits(self, source: str) -> dict[str, Resources]:
@@ -81,7 +82,10 @@ class SourceLimits(Constraint):
         return used
 
     def set_reserved(self, reservations: Iterable[tuple[str, dict[str, Counter[str]]]]) -> None:
-        """Count exactly these reservations as used. Each has a source, and its totals by target."""
+        """Replace the reservations that count against the limits.
+
+        Each item contains the source of a reservation, and its total requests by target.
+        """
         before, self._reserved = self._reserved, {}
         for source, totals in reservations:
             self._reserved.setdefault(source, []).append(totals)
@@ -164,7 +168,9 @@ class SourceLimits(Constraint):
             count, resource = self.count_replicas(source, target, requests)
             if count or target not in self.fleet.list_allowed_clusters(pods):
                 continue
-            # The reason why no node suits the pod matters more, unless the target can add a node.
+            # If no node suits the pod, for example because of a taint, keep that verdict. Report
+            # the limit instead only if the target can scale up, because a new node might suit the
+            # pod.
             can_grow = any(each == target for each, _ in self.state.inventory.prospects.pools)
             if can_grow or not isinstance(verdicts[target], Excluded):
                 oversized = _exclude_oversized_pod(source, limits[target], requests)
@@ -172,7 +178,7 @@ class SourceLimits(Constraint):
         return changed
 
     def add_group_verdicts(self, proxy: Proxy, verdicts: VerdictsByCluster) -> VerdictsByCluster:
-        """Return a member's verdicts, changed for the targets whose limit keeps its gang out."""
+        """Return a gang member's verdicts, marking each target whose limit the gang exceeds."""
         for target, limits in self.get_limits(proxy.source).items():
             if isinstance(verdicts[target], Fits | GroupTooLarge):
                 total = sum_gang_requests(self.fleet, proxy, target)

@@ -187,7 +187,10 @@ class TopologyConstraint(Constraint):
         return self._applied[cache_key]
 
     def _is_group_inferred(self, pods: EquivalenceKey) -> bool:
-        """Return whether the pods belong to an inferred group, and the schema applies rules."""
+        """Return whether the pods belong to an inferred group.
+
+        The result is always False before schema 12, which first applied topology rules to groups.
+        """
         if not self.state.features.topology_everywhere:
             return False
         name, _, run = pods.group.rpartition("/")

@@ -63,7 +63,8 @@ class GangOutcome(NamedTuple):
         unsuitable: The clusters to which the `unplaced` members must not go, because the expected
             members of an inferred group could not follow them.
         conflicts: The `Group.conflict` and the node of each placed member, if some are `unplaced`.
-        is_provisional: Whether `group_cluster` was chosen by the capacity that is free right now.
+        is_provisional: Whether `group_cluster` can still change, because it was chosen only for its
+            current free capacity.
     """
 
     places: dict[str, NodeChoice] = {}
@@ -131,8 +132,9 @@ def list_clusters_to_skip(
     # The members of a gang fail together, so the member with the most failures has a record of all
     # of them.
     oldest = max(classes, key=lambda pods: len(pods.key.tried))
-    # The first member with several stages, such as the leader of a group with a spread constraint,
-    # determines which clusters come first. `book_members` applies the widest stage of all members.
+    # A member can prefer some clusters, as the leader of a group with a spread constraint does (see
+    # `Constraint.list_stages`). The first such member determines which clusters are tried first.
+    # `book_members` also limits each member to the clusters of its least restricted stage.
     stages = (list(evaluator.list_stages(pods))[:-1] for pods in dict.fromkeys(classes))
     narrower = dict.fromkeys(map(evaluator.list_allowed_clusters, next(filter(None, stages), [])))
     for stage in list_search_stages(oldest):

@@ -22,7 +22,7 @@ The next cycle starts with another cluster.
 """
 
 MAX_NODES: Final = 10_000
-"""The number of examined nodes after which a cycle starts on no further class of pods."""
+"""Once a cycle has examined this many nodes, it seeks no victims for further classes of pods."""
 
 # The multiples of this constant (2**32 divided by the golden ratio) spread evenly over 32 bits.
 _GOLDEN: Final = 0x9E3779B1

@@ -43,7 +43,8 @@ class DemandFit:
         self._suitable: dict[EquivalenceClass, list[tuple[PodShapeCapacity, PassFlags]]] = {}
         is_excluded = evaluator.filter.to_flags(demand.excluded_clusters)
         for pods, count in demand.counts.items():
-            # A reservation can wait for the limits of its source, but for no other constraint.
+            # A pod may reserve nodes in a cluster where its source has reached a limit. All other
+            # constraints must already allow the pod there.
             allowed = evaluator.count_allowed(
                 evaluator.get_widest_stage(pods), ignored=evaluator.limits
             )
@@ -69,7 +70,8 @@ class DemandFit:
     def compute_least_shortfalls(self, taken_rows: list[int]) -> dict[str, float]:
         """Return a lower bound of `NodePlan.shortfall` in each cluster, as a share of the requests.
 
-        The bound is what the best node lacks for one pod. For a mixed gang, the result is empty.
+        The bound is the capacity that the cluster's best node lacks for one pod. The result is
+        empty for a gang whose members belong to several equivalence classes.
         """
         if len(self._suitable) > 1:
             return {}

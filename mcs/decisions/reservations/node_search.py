@@ -126,9 +126,11 @@ class NodeSearch:
     def _plan_most_promising(
         self, clusters: Sequence[str], kept: Collection[NodeId], stalled: Collection[NodeId]
     ) -> dict[str, NodePlan | None]:
-        """Return the plan for the cluster with the best node, and None for all worse clusters.
+        """Plan the most promising cluster first, so that `find_best_plan` can skip worse clusters.
 
-        This only saves time. It covers the clusters that `find_best_plan` examines in any case.
+        The result maps that cluster to its plan, and maps each cluster that cannot have a better
+        plan to None. Only clusters that `find_best_plan` would examine anyway are considered, so
+        this optimization does not change the chosen plan.
         """
         least = self._fit.compute_least_shortfalls(self._taken_rows) if len(clusters) > 1 else {}
         if not least:

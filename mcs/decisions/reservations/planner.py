@@ -15,8 +15,8 @@ before any pod behind it is placed. The oldest pods therefore choose their nodes
     time for a review, and pods have ended on its nodes  renew the reservation
     time for a review, and no pod has ended              try other nodes, or else pause
 
-In a long queue, a pod searches for nodes only during the review of its namespace (see
-`queue.reviews`), which takes place about once in each tick of the reservation clock.
+In a long queue, a pod searches for nodes only during the periodic review of its namespace (see
+`queue.reviews`). With the default policy, that review takes place about once a minute.
 
 Some pods never end, and mcs cannot tell them from pods that run for long. A reservation that stalls
 therefore gives up its nodes, and its patience doubles after every second stall. It thus
@@ -77,7 +77,8 @@ class ReservationPlanner:
     Attributes:
         is_active: Whether the policy allows reservations. If not, callers may skip this object.
         change_count: How often a reservation has begun, moved or ended in this cycle.
-        spare_reviews: How many further pods get a review at once, because a reservation has ended.
+        spare_reviews: How many more pods may search for nodes without waiting for their periodic
+            review, because a reservation has just ended.
     """
 
     def __init__(self, state: State, evaluator: Evaluator) -> None:
@@ -111,7 +112,7 @@ class ReservationPlanner:
         return get_review_window(self._state, get_tick_s(self._state))
 
     def keep_skipped_holder(self, until: Rank | None) -> Rank | None:
-        """Keep the reservation of the next holder before `until` that has had no review.
+        """Keep the reservation of the next unreviewed holder that is ahead of the rank `until`.
 
         Such a holder loses its nodes only to the pods ahead of it, or if its source is unavailable.
 
@@ -161,7 +162,8 @@ class ReservationPlanner:
         if not self.is_active or proxy.uid in self._reviewed:
             return False
         if proxy.uid in self._held:
-            # The pods ahead of a holder may just have taken its nodes, or its share of all nodes.
+            # The pods ahead of a holder may just have reserved its nodes, or used up the limit on
+            # the number of reserved nodes.
             event = self._held[proxy.uid].event
             is_displaced = self.change_count > 0 and not self._are_nodes_available(event)
             return self._has_more_nodes or is_displaced or self.is_due(event)
@@ -290,8 +292,8 @@ class ReservationPlanner:
     def _has_review(self, proxy: Proxy) -> bool:
         """Return whether a pod without a reservation may search for nodes in this cycle.
 
-        Each review includes the first candidates of the namespace. If these find no nodes, the
-        other candidates take turns from one review to the next.
+        The first `_SEARCHES_PER_NAMESPACE` candidates of a namespace may search in each of its
+        reviews. If they find no nodes, each review also admits a different subset of the others.
         """
         reviews, namespace = self.reviews, (proxy.source, proxy.namespace)
         if not reviews.includes(proxy.namespace):

@@ -37,7 +37,11 @@ MAX_PLACEMENTS: Final = 500
 MAX_RELEASES: Final = 1000
 """The most releases that are repeated. Agents apply releases at once, so few are pending."""
 _MAX_RELEASE_BYTES: Final = 2048
-"""No real pod has a larger release, and a few huge ones would keep a compaction from starting."""
+"""The size of the largest release that is repeated.
+
+The release of a real pod is always smaller. Without this limit, a few huge releases could keep a
+compaction from starting.
+"""
 _NS_PER_S: Final = 1_000_000_000
 
 
