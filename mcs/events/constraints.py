@@ -16,7 +16,10 @@ MAX_TOPOLOGY_RULES: Final = 8
 """The most topology rules of one pod that the scheduler applies."""
 
 LARGE_CONSTRAINTS_BYTES: Final = 2048
-"""The size of the JSON from which pods share their constraints. State digests depend on it."""
+"""Constraints whose JSON has at least this size are stored once for all pods that have them.
+
+Do not change this value, because stored state digests depend on it.
+"""
 
 
 class Toleration(EventPart, frozen=True, kw_only=True):

@@ -41,7 +41,8 @@ class FrameContent:
         self.schema = schema
         self.events: list[msgspec.Raw] = []
         self.size = 0
-        # The position of the first report with each value of large constraints, by its JSON.
+        # Maps the JSON of large constraints to the position of the first report that contains them.
+        # Later reports with equal constraints refer to that position.
         self._positions: dict[bytes, int] = {}
         # The reports with large constraints, by position. A split must encode them again.
         self._large_reports: dict[int, ProxyObserved] = {}
@@ -70,7 +71,7 @@ class FrameContent:
         return True
 
     def split(self) -> list[FrameContent]:
-        """Distribute the events in order over frames that each hold at most about half of them."""
+        """Split this frame into two halves, or into more parts if a half does not fit a frame."""
         parts = [FrameContent(self.schema)]
         for position, encoded in enumerate(self.get_frame_events()):
             event = self._large_reports.get(position, encoded)

@@ -21,13 +21,14 @@ StructT = TypeVar("StructT", bound=msgspec.Struct)
 SHORTENED_BYTES: Final = 128 * 1024
 """The approximate size to which an oversized event is shortened."""
 MAX_RESOURCES: Final = 256
-"""The most resources of one node. The scheduler keeps an array over all nodes for each of them."""
+"""The maximum number of resources per node. Each resource needs an array in the scheduler."""
 MAX_NAME_LENGTH: Final = 253 + 1 + 63
 """The length of the longest qualified name in Kubernetes. Texts of this size are never cut."""
 
 _MAX_TOTAL_NAME_LENGTH: Final = 16 * 1024
 _NATIVE_RESOURCES: Final = (PODS, CPU, MEMORY, EPHEMERAL_STORAGE)
-# A longer collection loses its last entries, because an equal share would ruin all of them.
+# The bytes of a collection are divided into at most this many shares. A longer collection loses its
+# last entries instead, because smaller shares would make every entry too short to be useful.
 _MAX_SHARES: Final = 32
 _MAX_DEPTH: Final = 16
 _ELLIPSIS: Final = "..."

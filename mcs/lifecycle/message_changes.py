@@ -1,4 +1,4 @@
-"""Classifies a change to the message of a waiting pod by how much the pod's user would learn."""
+"""Classifies a change to the message of a waiting pod, so that minor changes can be delayed."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ class MessageChange(Enum):
 
     Attributes:
         NEW_STATE: The pod shows no reason yet, or an attempt to start it has made progress.
-        AGENT_RESTART: The new message has a verdict that each restart of an agent causes briefly.
+        AGENT_RESTART: The new message says that a cluster's agent has stopped, or that its capacity
+            is unknown. Both happen briefly whenever an agent restarts.
         RESERVATION_NOTE: The old message is still true, and lacks only the note on reserved nodes.
         OTHER: The reasons or the forecast have changed in another way.
     """
@@ -31,7 +32,7 @@ class MessageChange(Enum):
 
 
 def classify_change(view: ProxyView, step: ShowWaitReason) -> MessageChange:
-    """Compare the message of `step` with the different message that a proxy shows."""
+    """Classify how the message of `step` differs from the message that a proxy shows now."""
     wanted = build_waiting_condition(view.proxy, step.reason, step.message)
     messages = {
         (each.type, each.status, each.reason): each.message

@@ -46,7 +46,10 @@ def mark_fields_always_hashed(*names: str) -> Callable[[type[S]], type[S]]:
 
 
 def mark_field_hashed_by_digest(name: str, digest_name: str) -> Callable[[type[S]], type[S]]:
-    """Return a class decorator that omits a large field while an added field holds its digest."""
+    """Return a class decorator that lets a digest replace a large field in the state's hash.
+
+    The field `name` is not hashed while the field `digest_name` is set.
+    """
 
     def register(cls: type[S]) -> type[S]:
         _hashed_by_digest[cls] = name, digest_name

@@ -232,7 +232,7 @@ class ProxyTable:
     def record_waiting_reasons(
         self, uid: str, reasons: VerdictsByCluster, group: GroupVerdict | None, class_id: str = ""
     ) -> None:
-        """Record the reasons why a proxy waits, and apply them to its class if one is given."""
+        """Record the reasons why a proxy waits. With `class_id`, they apply to its whole class."""
         if proxy := self.proxies.get(uid):
             proxy.deferred = reasons
             proxy.deferred_group = group

@@ -1,4 +1,4 @@
-"""The current reasons for waiting of each equivalence class.
+"""Stores why the pods of each equivalence class are waiting.
 
 One deferral updates the reasons of all pods in a class. The reasons are stored once for the class,
 so that folding such a deferral takes the same time for any number of pods.
@@ -35,7 +35,10 @@ class ClassReasons:
             self._digest.mark_changed(class_id)
 
     def assign(self, uid: str, class_id: str) -> None:
-        """Move a proxy to a class, or to none if the ID is empty. Drop a class without proxies."""
+        """Move a proxy to a class, or remove it from its class if `class_id` is empty.
+
+        The reasons of the previous class are dropped if that class has no proxies left.
+        """
         previous = self.class_by_uid.pop(uid, "")
         if class_id:
             self.class_by_uid[uid] = class_id

@@ -39,9 +39,8 @@ class TableDigest(Generic[K]):
     def remove(self, key: K) -> None:
         """Mark a table entry as removed, so that `compute` subtracts its hash from the digest.
 
-        Agents never compute their digests. A key that was never hashed is therefore dropped at
-        once, or its
-        mark would stay in memory forever.
+        A key that was never hashed is forgotten at once. Agents never call `compute`, so they would
+        otherwise keep every removed key in memory forever.
         """
         if key in self._hashes:
             self._marked[key] = None

@@ -42,7 +42,8 @@ class EquivalenceKey(NamedTuple):
         source: The cluster in which the pods were created.
         namespace: The namespace of the pods.
         pin: The only cluster in which they may run, if any.
-        shape: Their requests and constraints, encoded as JSON. A digest can replace the latter.
+        shape: Their requests and constraints, encoded as JSON. Large constraints are replaced by
+            their digest.
         blocked: The clusters that are backed off, each with the reason and `Backoff.known_objects`.
         group: The name of their group, if any.
         conflict: The value that keeps them off the nodes of other members (see `Group.conflict`).
@@ -55,7 +56,8 @@ class EquivalenceKey(NamedTuple):
         uses_target_identity: Whether they decline a ServiceAccount that their source lends.
         deadline_s: Their `Proxy.deadline_s`, rounded up so that similar pods share a class.
         shares_reasons: Whether one deferral can update the reasons of all of them.
-        skipped: The clusters that one stage of the search leaves out. Only variants have any.
+        skipped: The clusters that one stage of the search leaves out. This is empty except in a
+            variant (see `EquivalenceClass.create_variant`).
     """
 
     source: str
@@ -130,7 +132,7 @@ class EquivalenceClass:
         return self._original or self
 
     def create_variant(self, **key_fields: Any) -> EquivalenceClass:
-        """Return a class without pods that has other values for some fields of the key."""
+        """Return a variant, which is a copy of this class with a changed key and without pods."""
         variant = EquivalenceClass(self.key._replace(**key_fields), self.requests, self.constraints)
         variant._original = self.original
         return variant

@@ -1,7 +1,8 @@
 """The limits on reported nodes and node pools, which older agents do not apply themselves.
 
-Each resource of a node costs the scheduler an array over all nodes, and the name of a node is
-repeated in decisions about the pods of other clusters.
+The number of resources is limited because the scheduler keeps an array over all nodes for each
+resource. The length of a node's name is limited because decisions repeat that name, even for the
+pods of other clusters.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ def limit_node_report(report: ReportT) -> ReportT | None:
 
 
 def limit_pod_requests(event: ProxyObserved) -> ProxyObserved:
-    """Mark a pod as invalid if it needs more resources than any node can offer."""
+    """Mark a pod as invalid if it requests more than `MAX_RESOURCES` different resources."""
     if sum(amount > 0 for amount in event.requests.values()) <= MAX_RESOURCES:
         return event
     # The text is stored in decisions, so it must not be reworded.

@@ -3,8 +3,9 @@
 A row belongs to a node name, even before the node itself is observed. It is reused once the node
 and all of its pods and bookings are gone. No decision may depend on which row a node has.
 
-A pod can request any number of invented resources. Only a limited number of resources that nodes
-offer therefore get a column. The usage of all others is kept in a dictionary for each affected row.
+A pod can request any number of resources with arbitrary names. To limit memory, a resource gets a
+column only if a node offers it, up to `MAX_COLUMNS` columns. The usage of all other resources is
+kept in a dictionary for each affected row.
 
 Readers such as `mcs.decisions.capacity` use a list of changed rows to process only the changes
 since their last read.

@@ -91,10 +91,11 @@ class UnmanagedPods:
         """Describe the pods on some nodes as columns.
 
         Returns:
-            For each pod, the index of its node in `node_numbers`, and its index in the third
-            value. That value lists the distinct pairs of priority and requests.
+            A tuple `(nodes, kinds, distinct)`. `distinct` lists the distinct pairs of priority and
+            requests. For each pod, `nodes` has an index into `node_numbers`, and `kinds` has an
+            index into `distinct`.
         """
-        # The additional last entry belongs to the node number -1 of unused rows.
+        # Unused rows have the node number -1, which selects the extra entry at the end.
         indexes = np.full(len(self._registry.rows) + 1, -1)
         indexes[node_numbers] = np.arange(len(node_numbers))
         rows = np.flatnonzero((indexes >= 0).take(self._node_column))

@@ -35,9 +35,9 @@ class SchedulingQueue:
         settling: The `Proxy.settles_ms` and the UID of each group member that has such a time.
         requeued: The UIDs of the group members that wait again after a placement has failed.
         now_ms: The current log time, against which back-offs expire.
-        namespaces: The number of classes in each source and namespace that has waiting proxies.
+        namespaces: The number of equivalence classes with waiting proxies, by source and namespace.
         changes: The UIDs of the proxies that have changed, or whose placement has changed.
-        deferrals: The UIDs of the proxies that got a deferral, which is not listed in `changes`.
+        deferrals: The UIDs of the proxies that were deferred. A deferral adds nothing to `changes`.
     """
 
     def __init__(self, proxies: Mapping[str, Proxy]) -> None:
@@ -84,7 +84,7 @@ class SchedulingQueue:
         self.now_ms = elapsed_ms
         while self._backoffs and self._backoffs[0][0] <= elapsed_ms:
             _, uid = entry = heapq.heappop(self._backoffs)
-            # Every update of a proxy adds an entry, and only the last of equal entries is needed.
+            # Every update of a proxy adds an entry, so skip duplicates to requeue it only once.
             if self._backoffs[:1] != [entry]:
                 self._requeue(uid, self._proxies.get(uid))
 

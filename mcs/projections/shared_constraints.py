@@ -1,7 +1,7 @@
 """Keeps one copy of large constraints, however many proxies have them.
 
-Such a proxy has a `constraints_digest`, which replaces its constraints in the state digest, in the
-key of its equivalence class and in snapshots.
+A proxy with large constraints has a `constraints_digest`. That digest replaces the constraints in
+the state digest, in the key of the proxy's equivalence class and in snapshots.
 """
 
 from __future__ import annotations

@@ -266,7 +266,8 @@ class State(ProjectionTables):
 
     def digest(self) -> str:
         """Compute the digest of the complete state. Call this only between two cycles."""
-        # Events and their parts, such as the policy and the reservations, omit their own defaults.
+        # The policy and the reservations do not need `omit`, because events and their parts are
+        # always encoded without their default values.
         omit = omit_new_fields_at_default
         scalars = (
             self.elapsed_ms,

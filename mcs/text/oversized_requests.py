@@ -22,7 +22,7 @@ def describe_oversized_request(
     """Say that a cluster's nodes have none of a resource, or that the largest node is too small.
 
     `new_nodes` are eligible nodes that the cluster could add, and that count like existing nodes.
-    `pod` must be adapted to the cluster.
+    `pod` must have the requests and constraints that it has in the cluster.
     """
     existing = _list_eligible_nodes(state, pod, cluster)
     nodes = [*existing, *new_nodes]

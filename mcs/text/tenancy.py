@@ -38,7 +38,10 @@ def describe_source_limit(
 
 
 def describe_closed_pools(state: State, proxy: Proxy, target: str, verdict: Verdict) -> str:
-    """Return a clause that names the closed node pools which could run an adapted pod, or ""."""
+    """Return a clause that names the node pools that fit a pod but exclude its source, or "".
+
+    `proxy` must be the result of `Evaluator.adapt_proxy` for the target.
+    """
     if isinstance(verdict, Excluded) and verdict.reason not in _REASONS_ABOUT_NODES:
         return ""
     if verdict == Fits() and proxy.deferred is None:

@@ -1,4 +1,7 @@
-"""The reasons why the proxies of a source wait, stored once for each equivalence class."""
+"""Tracks the deferrals (`pod.deferred` events), which say why the proxies of a source wait.
+
+One deferral can apply to all pods of an equivalence class, so it is stored once for that class.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,8 @@ from typing import Final
 from mcs.events.decisions import PodDeferred
 from mcs.ports import Clock
 
-# The number of pods that are reconciled for a deferral before the agent can do other work.
+# One deferral can affect thousands of pods. The agent reconciles them in batches of this size, and
+# does other work between the batches.
 BATCH_SIZE: Final = 100
 BATCH_INTERVAL_S: Final = 0.001
 

@@ -165,7 +165,10 @@ class ProxyFeedbackController:
         self._placements.subscribe(listener)
 
     def subscribe_to_deferrals(self, listener: Callable[[str], None]) -> None:
-        """Register a listener for the uid of each proxy that a deferral affects after `ready`."""
+        """Register a listener that is called with the uid of each proxy that a deferral affects.
+
+        The listener is not called for the deferrals that are replayed before `ready` is set.
+        """
         self._deferrals.listeners.append(listener)
 
     def build_view(self, proxy: Pod) -> ProxyView:
@@ -370,7 +373,8 @@ class ProxyFeedbackController:
             patch = self._writer.refused.omit_refused_keys(proxy, patch)
             if isinstance(step, ShowWaitReason):
                 if patch and not self._messages.admit_write(view, step, self._views.waiting_count):
-                    # This step is always the last one.
+                    # Returning here skips nothing, because `ShowWaitReason` is always the last
+                    # step.
                     return None
                 self._messages.record_event(view, is_shown=patch is None)
             if isinstance(step, ShowDelegateStatus | ShowWaitReason):

@@ -23,12 +23,14 @@ from mcs.runtime.workqueue import WorkQueue
 PER_SECOND: Final = 5.0
 # If no more than this many pods wait, replacing all of their messages is cheap.
 FEW_PODS: Final = 50
-# Each further waiting pod extends the time for which a change must last, up to `MAX_DELAY_S`.
+# A changed message is written only after a delay, in case the change is temporary. Each waiting pod
+# beyond `FEW_PODS` adds this much to the delay, up to `MAX_DELAY_S`.
 DELAY_PER_POD_S: Final = 0.1
 MAX_DELAY_S: Final = 60.0
 # An agent that restarts is normally back within this time.
 RESTART_S: Final = 30.0
-# A shorter delay could be a rounding error, which would not advance the clock.
+# A shorter remaining delay counts as elapsed. It could be a rounding error, and a timer for such a
+# delay would fire without advancing the clock.
 _MIN_DELAY_S: Final = 0.001
 
 
@@ -53,7 +55,8 @@ class WaitMessageLimiter:
         self._recorder = context.recorder
         self._queue = queue
         self._outdated: dict[str, _OutdatedMessage] = {}
-        # The messages that lack only a token, by namespace and uid. The namespaces take turns.
+        # The messages whose delay has elapsed and that wait for a token of the rate limit, by
+        # namespace and uid. Tokens go to the namespaces in round-robin order.
         self._due: dict[str, OrderedDict[str, _OutdatedMessage]] = {}
         self._tokens = FEW_PODS
         self._needs_refill = asyncio.Event()
@@ -90,7 +93,7 @@ class WaitMessageLimiter:
         return self._has_lasted(view.proxy, change, delay_s) and self._take_token(view.proxy)
 
     def record_event(self, view: ProxyView, *, is_shown: bool) -> None:
-        """Record a `Deferred` Event if a pod waits for other causes than in its last such Event.
+        """Record a `Deferred` Event if the causes of a pod's wait differ from its last Event.
 
         If the pod's condition has the message already (`is_shown`), the causes are only stored. A
         restarted agent therefore repeats no Events.

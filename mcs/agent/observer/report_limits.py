@@ -1,7 +1,8 @@
 """The size limit for everything that an agent reports.
 
 An oversized report is shortened, because the log would keep an outdated state if it was dropped.
-A report that loses a placement rule in this way is also changed so that it allows no placement.
+Shortening can remove a restriction, such as a taint. The shortened report is therefore also changed
+so that the scheduler places no pod that the restriction could have excluded.
 """
 
 from __future__ import annotations
@@ -62,7 +63,10 @@ def shorten_report(event: Observation) -> list[Observation]:
 
 
 def limit_offered_resources(event: Observation) -> Observation:
-    """Remove the excess resources from a node, a pool or a heartbeat, and keep other events."""
+    """Limit the number of resources that a node, a node pool or a heartbeat reports.
+
+    Any other event is returned unchanged.
+    """
     for field in _RESOURCE_FIELDS.get(type(event), ()):
         amounts = getattr(event, field)
         if (kept := limit_resources(amounts)) is not amounts:
@@ -91,11 +95,15 @@ def _shorten_safely(event: Observation) -> Observation:
 
 
 def _restrict_object(short: ObjectObserved, value: str) -> ObjectObserved | ObjectGone:
-    """Replace a cut value, which could name another cluster or lack a restriction."""
+    """Replace the truncated value of an object with a value that grants no additional access.
+
+    A truncated value is unsafe, because it could name another cluster or lack a restriction.
+    """
     if short.kind == TENANCY_POLICY:
         return replace(short, value=_encoder.encode(_OVERSIZED_RULE).decode())
     if short.kind == CONSENT:
-        # A namespace without a list of targets may use every target, so a part of the list stays.
+        # Keep a part of the list of targets, because a namespace without such a list may use every
+        # target.
         consent = shorten_fields(parse_consent(value), max_bytes=_MAX_CONSENT_BYTES)
         return replace(short, value=_encoder.encode(consent).decode())
     if short.namespace:

@@ -17,7 +17,10 @@ from mcs.text.pod_names import ProxyName
 
 
 class SharedDeferralTracker:
-    """The classes of the waiting pods whose events `is_followed` accepts."""
+    """A tracker of the equivalence class to which each waiting pod belongs.
+
+    Only the pods for whose log lines `is_followed` returns True are tracked.
+    """
 
     def __init__(self, is_followed: Callable[[LogLine], bool] = lambda _: True) -> None:
         self._is_followed = is_followed
@@ -61,9 +64,10 @@ def ends_wait(line: LogLine) -> bool:
 
 
 def is_superseded(line: LogLine, following: LogLine) -> bool:
-    """Return whether a line updates a class that its pod leaves in the same cycle.
+    """Return whether a deferral that was copied from another pod does not apply to this pod.
 
-    The frames of a cycle are sorted by subject, so a deferral is stored before the placements.
+    This is the case if the same cycle also places this pod, or gives it a deferral of its own. The
+    placement follows the copy in the log, because the frames of a cycle are sorted by subject.
     """
     is_copy = isinstance(line.event, PodDeferred) and line.event.uid != line.uid
     is_decision = isinstance(following.event, PodPlaced | PodDeferred)

@@ -204,7 +204,7 @@ class PodExplainer:
         ]
 
     async def _read_class_updates(self, lines: Sequence[LogLine]) -> list[StoredMessage]:
-        """Read the messages that updated the classes of some pods while the pods waited."""
+        """Read the deferrals that changed why these pods waited, even if they name other pods."""
         updates = []
         # The time at which each pod got its next deferral of its own, or stopped waiting.
         until_ns: dict[str, int] = {}

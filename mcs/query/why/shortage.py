@@ -34,7 +34,10 @@ class SuitableNode(NamedTuple):
 
 
 def list_suitable_nodes(state: State, pod: Proxy, cluster: str) -> list[SuitableNode]:
-    """Return the nodes of a cluster that could run an adapted pod, regardless of reservations."""
+    """Return the nodes of a cluster that could run a pod, regardless of reservations.
+
+    `pod` must be the result of `Evaluator.adapt_proxy` for that cluster.
+    """
     requests = {name: amount for name, amount in pod.requests.items() if amount > 0} | {PODS: 1}
     nodes = []
     for name, node in state.inventory.nodes.get(cluster, {}).items():
