@@ -47,7 +47,7 @@ class CycleCosts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def measure_cycles(fleet: InMemoryFleet, ends: int) -> CycleCosts:
-    """End this many pods in a filled fleet, and then send only heartbeats."""
+    """Measure the cycles of a full fleet while `ends` pods end, and then while it is idle."""
     bytes_before = fleet.appended_bytes
     cycles_by_end = [fleet.end_pod_and_run_cycles() for _ in range(ends)]
     appended_bytes = fleet.appended_bytes - bytes_before

@@ -248,7 +248,7 @@ class InMemoryFleet:
         return cycle
 
     def end_pod_and_run_cycles(self) -> list[TimedCycle]:
-        """End one pod, and return the cycles that this end and the resulting pod starts cause."""
+        """End one pod, run cycles until no further pod is placed, and return those cycles."""
         self.send_heartbeats()
         self.agents.end_random_pod()
         cycles = []

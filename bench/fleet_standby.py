@@ -61,8 +61,8 @@ class ConnectedFleet:
 
     async def join(self) -> None:
         """Report the clusters and open all channels. Call this before a scheduler starts."""
-        # A resync refers to its own sequence, which the writer can predict only until a scheduler
-        # appends clock ticks to the same stream.
+        # A resync contains the sequence number of its first message. The writer can predict that
+        # number only until a scheduler starts to append clock ticks to the same stream.
         clusters = self._agents.clusters
         for cluster in clusters:
             for channel in (subjects.PROXY, *map(subjects.delegate_channel, clusters[:TEAMS])):

@@ -55,7 +55,8 @@ class FleetCase(NamedTuple):
     Attributes:
         size: The size of the fleet.
         ends: The number of ended pods for the current scheduler.
-        baseline_ends: The number for the baseline, which needs seconds per pod in a large fleet.
+        baseline_ends: The number of ended pods for the baseline scheduler. It can be lower, because
+            that scheduler needs seconds per pod in a large fleet.
     """
 
     size: FleetSize
@@ -79,7 +80,7 @@ SHORT_CASES: Final = {
 
 
 def export_baseline(commit: str, folder: Path) -> bool:
-    """Export a commit, compile its C kernel, and add the current code of the fleet.
+    """Export a commit, compile its C kernel, and copy the current fleet benchmark into it.
 
     Returns:
         Whether the commit is available. If it is not, a message explains how to get it.

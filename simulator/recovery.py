@@ -76,7 +76,8 @@ async def check_recovery(
     await users.stop_streams()
     await _wait_until_settled(world, users)
     if world.checkers.list_clusters_with_forged_resync():
-        # A pod shows that a cluster's capacity is unknown only if that outlasts a normal restart.
+        # An agent waits for `RESTART_S` before a pod's message says that a cluster's capacity is
+        # unknown, so wait for that long too.
         await asyncio.sleep(world.plan.fault_phase_s + RESTART_S - world.clock.monotonic())
         await _wait_until_settled(world, users)
     if any(cluster.machines for cluster in world.plan.clusters):

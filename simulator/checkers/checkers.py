@@ -106,7 +106,7 @@ class Checkers:
     # -- called by the World -------------------------------------------------------------------
 
     def enable_placement_checks(self, limits: Mapping[str, Resources]) -> None:
-        """Check I14 and I15 too. `limits` has what each target allows every other source."""
+        """Check I14 and I15 too. `limits` maps each target to its resource limits per source."""
         replay = self.journal.checker
         replay.fleet = ReferenceFleet(
             replay.reference_state, replay.causes, replay.reservations.held, limits

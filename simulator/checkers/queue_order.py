@@ -17,11 +17,14 @@ from simulator.checkers.reference_fleet import ReferenceFleet, ReportedPod
 from simulator.checkers.reference_state import ClusterKey
 
 MIN_TURN: Final = 12
-"""The number of placements in one cycle after which a namespace may have used up its turn."""
+"""After this many placements for a namespace in one cycle, other namespaces may overtake it."""
 
 
 class _SkippedPod(NamedTuple):
-    """A pod that the cycle leaves out, the size of its gang or 1, and the nodes that it can use."""
+    """A pod that the cycle does not place, and the nodes that it could use.
+
+    `size` is the size of the pod's gang, or 1 for a single pod.
+    """
 
     pod: ReportedPod
     size: int

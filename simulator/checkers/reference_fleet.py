@@ -46,8 +46,9 @@ class ReportedPod(NamedTuple):
 class ReferenceFleet:
     """The pods, the free capacity and the limits, including the placements of the current cycle.
 
-    It must receive every accepted observation frame, and each cycle before `reference`, `causes`
-    and `held` reflect that cycle. `limits` has what each target allows every other source.
+    Pass every accepted observation frame to this model. Pass each cycle to it before applying that
+    cycle to `reference`, `causes` and `held`. `limits` maps each target to its resource limits per
+    source.
 
     Attributes:
         pods: The elected pods, by UID.
@@ -164,7 +165,7 @@ class ReferenceFleet:
     # -- topology ------------------------------------------------------------------------------
 
     def list_replicas(self, pod: ReportedPod, rule: TopologyRule) -> list[ReportedPod]:
-        """List the other pods that count for a rule. A terminating pod only repels other pods."""
+        """List the other pods that count for a rule. Only anti-affinity counts deleted pods."""
         return [
             each
             for each in self.pods.values()
@@ -189,7 +190,7 @@ class ReferenceFleet:
         if rule.kind == "affinity":
             replicas = self.list_replicas(pod, rule)
             clusters = self.find_clusters(filter(self.is_staying, replicas))
-            # Replicas that cannot start bind only a pod that has not failed anywhere itself.
+            # If no replica can start, a pod must follow the replicas only on its first attempt.
             if not clusters and self.is_untried(pod):
                 clusters = self.find_clusters(replicas)
             return bool(clusters) and place[0] not in clusters
@@ -209,7 +210,7 @@ class ReferenceFleet:
     def count_within_limits(
         self, pod: ReportedPod, target: str, reservations: Iterable[NodesReserved] = ()
     ) -> int:
-        """Count how many more such pods a target allows their source, besides `reservations`."""
+        """Count how many more such pods fit a source's limits, treating `reservations` as used."""
         if target == pod.source or not self._limits.get(target):
             return DEFAULT_MAX_PODS
         left, placed = Counter(self._limits[target]), self.reference.placed

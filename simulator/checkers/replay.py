@@ -128,7 +128,8 @@ class ReplayChecker(Listener):
         if frame.term != state.term + claims:
             self._add_violation("I4", frame, f"has term {frame.term}, but {state.term} is active")
         self.cycles += not claims
-        # With the same parked classes as the scheduler, the replay would repeat a missed wake-up.
+        # Drop the caches, so that the replay evaluates every waiting pod. If the scheduler has
+        # failed to retry a parked pod, a replay with the same cache would make the same mistake.
         if state.backlog.queue.classes:
             state.inventory.cache = state.inventory.prospects.cache = None
         self._expected = recompute_cycle(state, frame).messages

@@ -1,4 +1,4 @@
-"""The fleet of the `full_fleet` benchmark, and the handling of a missing baseline."""
+"""Tests that the `full_fleet` benchmark fills its fleet, and also works without a baseline."""
 
 from bench.fleet_cycles import measure_cycles
 from bench.fleet_generator import FleetSize, InMemoryFleet
