@@ -375,7 +375,8 @@ def split_placement_id(placement: str) -> tuple[ProxyUid, int]:
         BadName: The id does not have the form `<uid>.<number>`.
     """
     uid, _, attempt = placement.rpartition(".")
-    if not uid or not _ATTEMPT.match(attempt):
+    # Nearly all pods are placed only once, so most calls can skip the regular expression.
+    if not uid or not (attempt == "1" or _ATTEMPT.match(attempt)):
         raise BadName(f"{placement!r} is not a placement id (<proxy uid>.<attempt>)")
     return ProxyUid(uid), int(attempt)
 
@@ -418,8 +419,7 @@ def format_delegate_name(source: str, pod: PodKey, *, salt: str = "") -> str:
 
     If the name would exceed 253 characters, or if there is a salt, it is truncated as needed and
     gets a hash suffix. As in Admiralty, the suffix is the first ten hex digits of the SHA-256 of
-    the
-    parts joined by `/`.
+    the parts joined by `/`.
 
     Args:
         source: The source cluster.

@@ -106,6 +106,7 @@ class Ledger:
             The placement, or None if the event has no valid placement id.
         """
         placement = self.placements.get(event.placement)
+        is_new = placement is None
         if placement is None:
             try:
                 placement = self._record(event.placement)
@@ -148,6 +149,9 @@ class Ledger:
             case _:
                 assert_never(event)
         self._index(placement)
+        # A pod that has only just been placed cannot need attention, so skip the checks.
+        if not (is_new and isinstance(event, PodPlaced)):
+            self._update_attention(placement)
         self._digest.mark_changed(placement.id)
         return placement
 
@@ -263,7 +267,6 @@ class Ledger:
             self.living.setdefault(placement.target, {})[placement.id] = None
         else:
             self._unindex(placement)
-        self._update_attention(placement)
 
     def _update_attention(self, placement: Placement) -> None:
         if (

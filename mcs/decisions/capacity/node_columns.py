@@ -148,18 +148,18 @@ class CapacityColumns:
         if self.end == len(self.changes):
             self._restart()
         at, self.end = self.end, self.end + 1
-        changes, previous, last = self._views
+        changes, previous, last, before, free = self._views
+        width, stride = len(self.resources), len(last)
         changes[at], previous[at], last[row] = row, last[row], at
-        self.before[at] = self.free[:, row]
-        free = self._free
+        before[at * width : (at + 1) * width] = on_node = free[row::stride]
         for name, amount in requests.items():
             # If no node offers a resource, its usage cannot change what fits.
             if (index := self.resources.get(name)) is not None:
                 try:
-                    free[index, row] -= sign * amount
+                    on_node[index] -= sign * amount
                 except ValueError:
-                    free[index, row] = wrap_int64(free[index, row] - sign * amount)
-        free[0, row] -= sign
+                    on_node[index] = wrap_int64(on_node[index] - sign * amount)
+        on_node[0] -= sign
         self._position[number] += 1
 
     def set_aside(self, rows: Rows, amounts: Matrix) -> None:
@@ -365,10 +365,11 @@ class CapacityColumns:
 
     def _extend(self, rows: int = 0) -> None:
         """Enlarge the arrays to hold `rows` more nodes and all known resources."""
-        more = ((0, len(self.resources) - len(self.free)), (0, rows))
-        self.offered, self.free = np.pad(self.offered, more), np.pad(self.free, more)
-        self.kind, self.rank = np.pad(self.kind, (0, rows)), np.pad(self.rank, (0, rows))
-        self.place = np.pad(self.place, (0, rows))
+        count = len(self.nodes) + rows
+        self.offered = _enlarge(self.offered, len(self.resources), count)
+        self.free = _enlarge(self.free, len(self.resources), count)
+        self.kind, self.rank = _enlarge(self.kind, count), _enlarge(self.rank, count)
+        self.place = _enlarge(self.place, count)
         for number, each in enumerate(self.rows):
             self.place[each] = number
         self.ranges: Matrix = np.array([(each.start, each.stop) for each in self.rows], np.int64)
@@ -377,9 +378,6 @@ class CapacityColumns:
         self.totals = np.zeros((len(self.resources), len(self.rows)), np.int64)
         self.left = np.zeros_like(self.totals)
         self._added[:] = -1
-        # Keep a memoryview of the NumPy array `free`. Reading or writing a single value is ten
-        # times faster through the memoryview than through NumPy.
-        self._free = self.free.data
         self._restart()
 
     def _record_changes(self, rows: Rows) -> None:
@@ -395,10 +393,13 @@ class CapacityColumns:
     def _restart(self) -> None:
         """Discard the recorded node changes, so that every counter of fitting pods must recount."""
         count = max(min(_MIN_CHANGES, _MAX_CHANGED_AMOUNTS // len(self.resources)), len(self.nodes))
-        self.changes, self.previous = np.zeros(count, np.int64), np.zeros(count, np.int64)
-        self.before = np.zeros((count, len(self.resources)), np.int64)
+        self.changes, self.previous = np.empty(count, np.int64), np.empty(count, np.int64)
+        self.before = np.empty((count, len(self.resources)), np.int64)
         self._last = np.full(len(self.nodes), -1)
-        self._views = self.changes.data, self.previous.data, self._last.data
+        # Reading or writing a few values is several times faster through a flat memoryview than
+        # through NumPy.
+        arrays = self.changes, self.previous, self._last, self.before, self.free
+        self._views = [each.ravel().data for each in arrays]
         self.end = 0
         self.layouts += 1
 
@@ -429,6 +430,13 @@ def get_allocatable(node: NodeState | None, resource: str) -> int:
     if node is None:
         return 0
     return node.allocatable.get(resource, DEFAULT_PODS if resource == PODS else 0)
+
+
+def _enlarge(array: Matrix, *shape: int) -> Matrix:
+    """Return a C-contiguous copy of an array, padded with zeros to the given shape."""
+    enlarged = np.zeros(shape, np.int64)
+    enlarged[tuple(map(slice, array.shape))] = array
+    return enlarged
 
 
 def _list_resources(nodes: Iterable[NodeState | None]) -> set[str]:

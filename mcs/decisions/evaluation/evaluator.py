@@ -10,7 +10,7 @@ from __future__ import annotations
 import weakref
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import cache, cached_property
+from functools import cache, cached_property, reduce
 from itertools import chain, compress
 from typing import Final, cast
 
@@ -176,14 +176,14 @@ class Evaluator:
 
     def count_allowed(self, pods: EquivalenceClass, *, ignored: Constraint | None = None) -> Column:
         """Return how many more pods the constraints allow in each cluster, ignoring capacity."""
-        total = np.zeros(len(self.clusters), np.int64)
+        parts = []
         for variant, flags in self.list_variants(pods):
-            counts = flags * np.int64(MAX_AMOUNT)
+            counts = flags.astype(np.int64) * MAX_AMOUNT
             for each in self._rules[pods].constraints:
                 if each is not ignored and (limit := each.count_allowed(variant)) is not None:
                     counts = np.minimum(counts, np.maximum(limit, 0))
-            total += counts
-        return total
+            parts.append(counts)
+        return reduce(np.add, parts)
 
     def get_open_flags(self, pods: EquivalenceClass) -> PassFlags:
         """Return for each cluster whether the constraints allow one more of these pods there."""
@@ -259,17 +259,19 @@ class Evaluator:
 
     def count_fitting(self, pods: EquivalenceClass, *, grows: bool = False) -> Column:
         """Return how many more of these pods fit on the nodes of each allowed cluster."""
-        scores, total = (
-            self._get_chooser(grows=grows).scores,
-            np.zeros(len(self.clusters), np.int64),
-        )
-        for variant, flags in self.list_variants(pods):
-            total += scores.count_replicas(self._get_ranking(variant, flags, grows=grows))
-        return total
+        scores = self._get_chooser(grows=grows).scores
+        parts = [
+            scores.count_replicas(self._get_ranking(variant, flags, grows=grows))
+            for variant, flags in self.list_variants(pods)
+        ]
+        return reduce(np.add, parts)
 
     def count_placeable(self, pods: EquivalenceClass) -> Column:
         """Return how many more pods both the real nodes and the constraints admit, by cluster."""
-        return np.minimum(self.count_fitting(pods), self.count_allowed(pods))
+        counts = self.count_fitting(pods)
+        if self._rules[pods].constraints:
+            return np.minimum(counts, self.count_allowed(pods))
+        return counts
 
     def compute_class_fit(
         self, pods: EquivalenceClass, cluster: str, *, grows: bool = False

@@ -208,7 +208,7 @@ class PlacementCycle:
         pods, wakeups, proxies = turn.pods, self._wakeups, self._state.backlog.proxies
         if not self.evaluator.filter.is_source_alive(pods.key.source):
             proxy = proxies[turn.uid]
-            wakeups.park(
+            self._add_to_lot(
                 Refusal(proxy=proxy, rank=turn.rank, pods=pods, variant=pods, is_silent=True)
             )
             return True
@@ -226,7 +226,8 @@ class PlacementCycle:
         if (attempt := self._try_pod(turn)) is None:
             return False
         if attempt.places:
-            wakeups.note_placed(attempt.places)
+            if wakeups.lot.refusals:
+                wakeups.note_placed(attempt.places)
             # Only the work for placed pods counts. The work for refused pods depends on which
             # classes were parked, and a cache must not influence where a cycle ends.
             if work := self.evaluator.work - work_before:
@@ -263,6 +264,12 @@ class PlacementCycle:
             refusal.hints.add(NODE_PROPERTIES)
         if self._defers and not refusal.is_silent:
             set_source_signal(evaluator, refusal)
+        self._add_to_lot(refusal)
+
+    def _add_to_lot(self, refusal: Refusal) -> None:
+        # Placements matter only to parked classes, so none were noted while the lot was empty.
+        if not self._wakeups.lot.refusals:
+            self._wakeups.note_placed(self.placed)
         self._wakeups.park(refusal)
 
     def _reserve(self, refusal: Refusal) -> None:

@@ -78,7 +78,7 @@ class NamespaceShares:
         # Stages can narrow with each placement, so the room that they have now guarantees nothing.
         if evaluator.get_widest_stage(pods) is not pods:
             return False
-        replicas = int(evaluator.count_placeable(pods).sum())
+        replicas = sum(evaluator.count_placeable(pods).tolist())
         if not replicas:
             return False
         self.postponed.append(turn)
@@ -104,8 +104,10 @@ class NamespaceShares:
         # This estimate is conservative. A pod that requests twice the CPU of a postponed pod
         # displaces two such pods, and the effects of all resources are added up. Rounding can
         # displace one more pod on each node, which the resource `pods` accounts for.
-        percentages = (-(-100 * self._demand[name] // room) for name, room in self._room.items())
-        return sum(percentages) <= 100
+        percent = 0
+        for name, room in self._room.items():
+            percent += (100 * self._demand[name] + room - 1) // room
+        return percent <= 100
 
     def end(self, queue: ActiveQueue) -> None:
         """Return the postponed pods to the queue, and postpone no further pods."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Iterator
+from typing import Any
 
 import msgspec
 
@@ -11,7 +12,7 @@ from mcs.decisions.queue.order import PodQueue, Rank
 from mcs.projections.equivalence import EquivalenceClass, QueueOrder
 
 
-class Turn(msgspec.Struct, order=True, gc=False):
+class Turn(msgspec.Struct, gc=False):
     """A pod's entry in the queue, which gives the pod one attempt to be placed.
 
     `following` yields the sort keys of the later pods in the same equivalence class.
@@ -32,7 +33,9 @@ class ActiveQueue:
 
     def __init__(self, order: PodQueue) -> None:
         self._get_rank = order.get_rank
-        self._turns: list[Turn] = []
+        # Each entry of this heap holds the parts of a rank, followed by the `Turn`. Flat tuples are
+        # compared twice as fast as nested tuples.
+        self._turns: list[tuple[Any, ...]] = []
         self._added: set[EquivalenceClass] = set()
         # The highest rank that has had its turn, or None once the end of the queue was reached.
         self._position: Rank | None = ()
@@ -47,18 +50,18 @@ class ActiveQueue:
             following = iter(pods.orders)
             key = next(following)
             if not self.has_passed(rank := self._get_rank(key)):
-                heapq.heappush(self._turns, Turn(rank, key[2], pods, following))
+                heapq.heappush(self._turns, (*rank, Turn(rank, key[2], pods, following)))
 
     def get_next_rank(self) -> Rank | None:
         """Return the rank of the next turn, or None if no turn is left."""
-        return self._turns[0].rank if self._turns else None
+        return self._turns[0][:-1] if self._turns else None
 
     def pop(self) -> Turn | None:
         """Remove and return the next turn, or return None at the end of the queue."""
         if not self._turns:
             self._position = None
             return None
-        turn = heapq.heappop(self._turns)
+        turn: Turn = heapq.heappop(self._turns)[-1]
         if self._position is not None and turn.rank > self._position:
             self._position = turn.rank
         return turn
@@ -76,10 +79,9 @@ class ActiveQueue:
         """Add the pod that follows a placed pod in its equivalence class."""
         key = next(turn.following, None)
         if key is not None:
-            heapq.heappush(
-                self._turns, Turn(self._get_rank(key), key[2], turn.pods, turn.following)
-            )
+            rank = self._get_rank(key)
+            heapq.heappush(self._turns, (*rank, Turn(rank, key[2], turn.pods, turn.following)))
 
     def requeue(self, turn: Turn) -> None:
         """Put a pod back into the queue because the cycle has postponed it."""
-        heapq.heappush(self._turns, turn)
+        heapq.heappush(self._turns, (*turn.rank, turn))

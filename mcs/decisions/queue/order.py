@@ -8,7 +8,10 @@ from mcs.projections.equivalence import QueueOrder
 from mcs.projections.state import State
 
 Rank = tuple[Any, ...]
-"""The place of a pod in the queue. A lower rank comes first, and no two pods have the same rank."""
+"""The place of a pod in the queue, where a lower rank comes first.
+
+All ranks have the same length, and no two pods have the same rank.
+"""
 
 
 class PodQueue:
