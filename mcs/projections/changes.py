@@ -71,4 +71,6 @@ class ChangeCounters:
 
 
 def _get_index(name: str) -> int:
-    return crc32(name.encode()) % _COUNTERS
+    # The empty name stands for all cluster-scoped objects. It has a counter of its own, because an
+    # increase makes the scheduler evaluate the whole queue again.
+    return crc32(name.encode()) % _COUNTERS if name else _COUNTERS

@@ -1,6 +1,8 @@
 """The work of a cycle in a full fleet follows the change, and not the backlog or the nodes."""
 
 from collections import Counter
+from itertools import count
+from zlib import crc32
 
 import pytest
 
@@ -13,7 +15,7 @@ from mcs.events.constraints import Constraints, TopologyRule
 from mcs.events.decisions import PodPlaced
 from mcs.events.groups import Group
 from mcs.events.observations import PodGone
-from tests.log_builder import World, node, pod, proxy
+from tests.log_builder import World, namespace, node, pod, proxy
 
 COUNTED = {
     "pods tried": (Placer, "try_pod"),
@@ -96,3 +98,19 @@ def test_a_burst_of_spread_replicas_in_many_clusters_takes_several_short_cycles(
     world.proxies("c1", *(proxy(f"u{number}", cpu=1, constraints=spread) for number in range(250)))
 
     assert [len(world.cycle()) for _ in range(4)] == [100, 100, 50, 0]
+
+
+def test_a_namespace_whose_hash_equals_that_of_the_cluster_scope_wakes_no_other_pods(work):
+    names = (f"team-{number}" for number in count())
+    name = next(each for each in names if crc32(each.encode()) % 2**16 == crc32(b""))
+    world = World()
+    world.join("c1", node(), pod("busy", "n1", 1000))
+    world.proxies("c1", *(proxy(f"u{number}", cpu=100 + number) for number in range(20)))
+    while world.cycle():
+        pass
+    work.clear()
+
+    world.capacity("c1", namespace(name))
+    world.cycle()
+
+    assert work["pods tried"] == 0
