@@ -49,7 +49,7 @@ class CycleResult(NamedTuple):
 def decide(state: State, *, defers: bool = True) -> CycleResult:
     """Return all decisions that are due, up to the policy's size limit for one cycle.
 
-    Only simulations turn off `defers` (see `PlacementCycle`).
+    If `defers` is false, the cycle does not record why pods wait. Only simulations use this.
     """
     budget = CycleBudget(state.policy, limits_decisions=state.features.size_limits)
     finished = decide_upkeep(state, budget)

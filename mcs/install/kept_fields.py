@@ -150,7 +150,7 @@ async def _keep_egress_limits(site: InstallationSite, spec: Json, stored: Json) 
 
 
 async def _has_chosen_egress_rules(site: InstallationSite, selector: Json, namespace: str) -> bool:
-    """Return whether an administrator has chosen where the selected pods may connect."""
+    """Return whether an administrator has chosen where the pods of a namespace may connect."""
     listed = await site.api.list(NETWORK_POLICIES, namespace=namespace)
     specs = [each.spec for each in listed.items]
     if any(rule for spec in specs for rule in get_list(spec, "egress")):

@@ -131,7 +131,7 @@ class ReplayChecker(Listener):
         # Drop the caches, so that the replay evaluates every waiting pod. If the scheduler has
         # failed to retry a parked pod, a replay with the same cache would make the same mistake.
         if state.backlog.queue.classes:
-            state.inventory.cache = state.inventory.prospects.cache = None
+            state.inventory.drop_caches()
         self._expected = recompute_cycle(state, frame).messages
         if len(self._expected) != frame.count:
             text = f"has {frame.count} frames, but recomputing it gives {len(self._expected)}"

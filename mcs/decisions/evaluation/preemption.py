@@ -184,8 +184,8 @@ class PreemptionPlanner:
             -columns.rank[rows],
         )
         order = np.lexsort(keys[::-1])
-        # The pods with the lowest priority might not free enough. The node with the best worst case
-        # is therefore always compared too.
+        # Preempting only the pods with the lowest priority might not free enough. So always include
+        # the node whose most important possible victim has the lowest priority.
         safest = int(keys[1][order].argmin())
         order[0], order[1 : safest + 1] = order[safest], order[:safest].copy()
         return rows[order]

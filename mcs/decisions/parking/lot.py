@@ -1,4 +1,4 @@
-"""The refusals that outlive a cycle, with the indexes by which changes find them."""
+"""Keeps refusals between cycles, indexed by the pods, groups and hints on which they depend."""
 
 from __future__ import annotations
 

@@ -179,7 +179,7 @@ class Wakeups:
         return selected.union(*(lot.by_group[key] for key in groups if key is not None))
 
     def _select_gangs(self, keys: set[GroupKey | None], rows: Rows) -> set[GroupKey | None]:
-        """Return the gangs of which every class could fit into the cluster of a changed node."""
+        """Return the gangs that might now fit completely in a cluster where a node has changed."""
         lot, columns = self.lot, self._evaluator.scores.columns
         clusters = set(columns.place[rows].tolist())
         growing = self._evaluator.state.inventory.prospects.nodes

@@ -97,7 +97,7 @@ class DeferralWriter:
     def _keep_lacking_resources(
         self, refusal: Refusal, verdicts: VerdictsByCluster
     ) -> Iterator[tuple[str, Verdict]]:
-        """Yield verdicts that keep naming the recorded resource, where that is still lacking.
+        """Yield verdicts with the resource of the last deferral, if most nodes still lack it.
 
         A full cluster lacks several resources, and the scarcest one changes all the time.
         """

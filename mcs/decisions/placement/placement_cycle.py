@@ -8,8 +8,9 @@
     reserve  `reservations`          nodes for a refused pod that has waited too long
     defer    `deferrals`             the reasons why the refused pods wait
 
-A parked class counts as refused in its turn. The cycle therefore decides exactly what it would
-decide if it evaluated every class, and freed capacity goes to the first pod that can use it.
+A parked class is skipped only if an evaluation would refuse it again. The cycle therefore decides
+exactly what it would decide if it evaluated every class, and freed capacity goes to the first pod
+that can use it.
 """
 
 from __future__ import annotations
@@ -42,10 +43,10 @@ from mcs.decisions.reservations.planner import ReservationPlanner
 from mcs.projections.equivalence import EquivalenceClass
 
 MAX_WORK: Final = 1000
-"""The `Evaluator.work` for placed pods after which a cycle ends, which is about 0.1 s."""
+"""A cycle ends once its placements have cost this much `Evaluator.work`, which is about 0.1 s."""
 
 MAX_UNPARKED_CLASSES: Final = 16
-"""A cycle without deferrals evaluates this many classes faster than it can park and wake them."""
+"""Simulated cycles park nothing up to this many classes, because evaluating them is faster."""
 
 StopCondition = Callable[[Turn], bool]
 """A function that says whether a cycle should stop before a turn."""

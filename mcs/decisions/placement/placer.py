@@ -179,7 +179,9 @@ class Placer:
     def place_group(self, key: GroupKey) -> GangOutcome | Attempt | None:
         """Evaluate a group, and place it if it fits.
 
-        If the group fits but cannot be placed in this turn, return the result for `try_pod`.
+        Returns:
+            The group's outcome, an `Attempt` if the group fits but must wait for postponed pods, or
+            None if the cycle is full.
         """
         state, budget = self._state, self._budget
         members, outcome = state.backlog.queue.groups[key], self.evaluate_group(key)

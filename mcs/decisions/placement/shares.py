@@ -1,4 +1,4 @@
-"""Shares the size of a cycle between namespaces, without changing who gets the capacity.
+"""Gives each namespace an equal share of a cycle's bytes, without changing which pods start.
 
 A burst of a hundred thousand pods takes many cycles to place. Once its namespace has used an equal
 share of a cycle, the pods of other namespaces may overtake the burst. They may do so only while the

@@ -70,7 +70,7 @@ def set_source_signal(evaluator: Evaluator, refusal: Refusal) -> None:
 
 
 def lacks_current_signal(state: State, refusal: Refusal) -> bool:
-    """Return whether a pod of the class has no deferral, or one that misleads its agent."""
+    """Return whether a pod has no deferral, or the reasons on which its agent acts have changed."""
     pods, current = refusal.pods, refusal.source_signal
     if current is None:
         return False
@@ -111,7 +111,7 @@ def _refine(
 
 
 def _get_backfill_time(fleet: FleetView, cluster: str) -> int:
-    """Return the time, if it decides whether a pod with a deadline may use a reserved node."""
+    """Return the time if a reservation in the cluster has a known start, and otherwise 0."""
     known = (each for each in fleet.state.node_reservations.values() if each.start_by_s)
     matters = any(node.cluster == cluster for each in known for node in each.nodes)
     return get_reservation_time_s(fleet.state) if matters else 0

@@ -25,7 +25,7 @@ class PodQueue:
         self.state = state
 
     def get_rank(self, sort_key: QueueOrder) -> Rank:
-        """Return the rank of the pod with this `Proxy.queue_sort_key`. The pod may be placed."""
+        """Return the rank of the waiting or placed pod with this `Proxy.queue_sort_key`."""
         return sort_key
 
     def get_version(self) -> object:

@@ -1,12 +1,12 @@
 """Spreads the periodic reviews of waiting pods evenly over time.
 
 Almost any change of a node can change why a pod waits, or which nodes it should reserve. Neither
-result is urgent, so each is reviewed once in a period. The UID of a class's first pod determines
-the moment for its reasons, and the name of a namespace determines the moment for its reservation.
-The period grows with the queue, which keeps the work per second constant.
+result is urgent, so each is reviewed once in a period. A hash of the first pod's UID determines
+when the reasons of a class are reviewed. A hash of a namespace's name determines when its
+reservation is reviewed. The period grows with the queue, which keeps the work per second constant.
 A short queue is reviewed in every cycle.
 
-The moments depend only on the state, so a replay reviews the same pods in the same cycles.
+These times depend only on the state, so a replay reviews the same pods in the same cycles.
 """
 
 from __future__ import annotations
