@@ -35,7 +35,7 @@ class WaitingReasons(NamedTuple):
     group: GroupVerdict | None = None
 
 
-class EquivalenceKey(NamedTuple):
+class EquivalenceKey(msgspec.Struct, frozen=True, order=True, cache_hash=True, gc=False):
     """The properties that all pods of an equivalence class share.
 
     Attributes:
@@ -122,7 +122,7 @@ class EquivalenceClass:
             return ""
         # The ID is stored in the log. Empty fields are left out, so that a field which a later
         # version adds to the key does not change the IDs of existing classes.
-        fields = {name: value for name, value in self.key._asdict().items() if value}
+        fields = {name: value for name, value in msgspec.structs.asdict(self.key).items() if value}
         encoded = msgspec.json.encode(fields, order="sorted")
         return hashlib.blake2b(encoded, digest_size=12).hexdigest()
 
@@ -133,7 +133,8 @@ class EquivalenceClass:
 
     def create_variant(self, **key_fields: Any) -> EquivalenceClass:
         """Return a variant, which is a copy of this class with a changed key and without pods."""
-        variant = EquivalenceClass(self.key._replace(**key_fields), self.requests, self.constraints)
+        key = msgspec.structs.replace(self.key, **key_fields)
+        variant = EquivalenceClass(key, self.requests, self.constraints)
         variant._original = self.original
         return variant
 

@@ -231,7 +231,7 @@ def _list_restarted_classes(
     for placement in placements:
         pods = state.backlog.queue.compute_equivalence_class(state.backlog.proxies[placement.uid])
         # A proxy can be pinned just because it is bound, which does not apply to its replacement.
-        key = pods.key._replace(pin="") if placement.started else pods.key
+        key = msgspec.structs.replace(pods.key, pin="") if placement.started else pods.key
         yield EquivalenceClass(key, pods.requests, pods.constraints)
 
 

@@ -187,7 +187,9 @@ def _list_expected_members(
     absent = first
     if requests := stated.expected_requests:
         shape = msgspec.json.encode((requests, _ANY_NODE), order="sorted")
-        absent = EquivalenceClass(first.key._replace(shape=shape, conflict=""), requests, _ANY_NODE)
+        absent = EquivalenceClass(
+            msgspec.structs.replace(first.key, shape=shape, conflict=""), requests, _ANY_NODE
+        )
     return gated + [absent] * min(stated.expected - len(proxies), MAX_ABSENT_MEMBERS)
 
 

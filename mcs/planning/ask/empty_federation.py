@@ -121,7 +121,7 @@ class EmptyFederation:
     ) -> EquivalenceClass:
         """Return the equivalence class that a pod would have without any earlier failures."""
         key = self._state.backlog.queue.compute_equivalence_class(proxy).key
-        key = key._replace(blocked=(), tried=(), group="")
+        key = msgspec.structs.replace(key, blocked=(), tried=(), group="")
         if key not in classes:
             classes[key] = EquivalenceClass(key, proxy.requests, proxy.constraints)
         return classes[key]

@@ -1,5 +1,7 @@
 """The cluster filters exclude the right clusters for a pod, with the right reasons."""
 
+import msgspec
+
 from mcs.decisions.constraints.hints import CLUSTER_STATUS
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.events.constraints import Constraints
@@ -18,7 +20,7 @@ def world(**roles):
 
 def kind(**fields):
     key = EquivalenceKey(source="c1", namespace="default", pin="", shape=b"")
-    return EquivalenceClass(key._replace(**fields), {}, Constraints())
+    return EquivalenceClass(msgspec.structs.replace(key, **fields), {}, Constraints())
 
 
 def reasons(evaluator, **fields):
