@@ -6,5 +6,10 @@ gives the same events, whatever the caches contain.
 
 In this package, a *class* is an equivalence class of waiting pods, and is usually named `pods`. A
 *variant* is a copy of a class with other requests, node constraints or allowed clusters. A pod is
-*refused* if the scheduler has tried to place it and has found no cluster.
+*refused* if the scheduler has tried to place it and has found no cluster. A *refusal* is the
+record of that attempt, and a *deferral* is the decision that records why the pod waits.
+
+A pod's *turn* is the moment when a cycle reaches the pod in the queue. A node's *row* is its index
+in the capacity arrays. A *stage* is one of the variants that a cycle tries in order (see
+`Constraint.list_stages`), and is unrelated to the stages of a workflow.
 """

@@ -245,7 +245,7 @@ class TrialCycle:
     def explain_joint_placement(
         self, proxy: Proxy, group: GangOutcome, placed: dict[str, PodPlaced]
     ) -> PodEvaluation:
-        """Explain the placement of a pod with its group, which the next turn would make."""
+        """Explain why the scheduler is about to place a pod and its group in the chosen cluster."""
         evaluator, result = self.evaluator, self._evaluate(proxy, group)
         target, classes = placed[proxy.uid].target, [*map(self._get_class, group.places)]
         targets = {choice.target for choice in group.places.values()}

@@ -190,7 +190,7 @@ class ReplicaCounter:
         return int(table.tightest_rows[cluster])
 
     def list_free_accelerators(self, replicas: Column) -> Column:
-        """Return the free accelerators on the tightest node of each cluster that has replicas."""
+        """Return each cluster's fewest free accelerators on a node where the pod fits."""
         keys = self._table.tightest_keys
         for cluster in np.flatnonzero((keys == STALE) & (replicas > 0)).tolist():
             self._search_tightest_node(cluster)
@@ -305,7 +305,7 @@ def decode_replica_counts(keys: Column) -> Column:
 
 
 def subtract_overcommitment(replicas: Column, overcommitted: bytes | None) -> Column:
-    """Return how many pods fit in each cluster after making up for its overcommitted nodes.
+    """Reduce each cluster's count of fitting pods by the deficit of its overcommitted nodes.
 
     `overcommitted` holds one int64 per cluster, or is None if no cluster is overcommitted.
     """

@@ -47,7 +47,7 @@ def _have_common_value(requirements: Sequence[Requirement]) -> bool:
         return False
     numbers = range(max(above, default=-_INT64_LIMIT) + 1, min(below, default=_INT64_LIMIT))
     if "In" not in operators:
-        # This loop ends after at most one more number than there are excluded values.
+        # The range can be huge, but `any` stops at the first number that is not excluded.
         return any(str(number) not in excluded for number in numbers)
     allowed = set.intersection(
         *(set(each.values) for each in requirements if each.operator == "In")

@@ -56,7 +56,7 @@ class NodeChooser:
         )
 
     def prepare_scoring(self, ranking: ClusterRanking, constraints: Constraints) -> PreparedScoring:
-        """Return the policy for some pods, including their preferred node affinity.
+        """Return the scoring policy for a class, including its preferred node affinity.
 
         The result has affinity weights only for the clusters in which the pods fit now. It must
         therefore be prepared again when capacity has become free.

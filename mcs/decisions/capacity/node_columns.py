@@ -163,7 +163,7 @@ class CapacityColumns:
         self._position[number] += 1
 
     def set_aside(self, rows: Rows, amounts: Matrix) -> None:
-        """Subtract amounts from the free capacity of some rows, until the next call or `refresh`.
+        """Subtract amounts from the given nodes' free capacity, until the next call or `refresh`.
 
         `amounts` has one column for each entry of `rows`. A row may be listed several times.
         """
@@ -188,7 +188,7 @@ class CapacityColumns:
             self.set_aside(self._aside[0][:0], self._aside[1][:, :0])
 
     def merge_ranges(self, clusters: list[int]) -> list[slice]:
-        """Return the row ranges of some clusters, merging adjacent ranges to save numpy calls."""
+        """Return the row ranges of `clusters`, merging adjacent ranges to save numpy calls."""
         # New shapes often arrive together, and need the same clusters.
         if self._merged[0] != clusters:
             ranges: list[slice] = []

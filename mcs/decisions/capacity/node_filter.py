@@ -136,7 +136,7 @@ class NodeFilter:
         return self._open
 
     def list_exclusions(self) -> list[Excluded | None]:
-        """Return the result of `find_exclusion_for_node_kind` for every kind."""
+        """Return for each node kind why the pod may not run on it, or None if the pod may."""
         self._evaluate_new_kinds(len(self._kinds.examples) - 1)
         return self._reasons
 

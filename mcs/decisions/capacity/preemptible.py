@@ -72,7 +72,7 @@ class _UsageCache(dict[tuple[int, ...], PreemptibleUsage]):
 
 
 class RunningPods:
-    """The pods that use the real nodes, as one cycle sees them."""
+    """One cycle's view of the pods on existing nodes, from which preemption selects victims."""
 
     def __init__(self, state: State, scores: ClusterScores) -> None:
         self._state = state
@@ -165,7 +165,7 @@ class RunningPods:
                 usage.amounts[columns.get_resource_indexes(self._list_kept({}, node)), row] = 0
 
     def _select_pods(self, changed: list[int]) -> tuple[Rows, Rows, list[tuple[int, Resources]]]:
-        """Return the row and the kind of each pod in some rows, and the list of those kinds.
+        """Return the node row and the kind of each pod on the changed nodes, and the kinds.
 
         A kind is a pair of priority and requests.
         """

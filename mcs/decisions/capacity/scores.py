@@ -349,7 +349,7 @@ class ClusterScores:
         return columns.offered[indexes, rows], columns.free[indexes, rows]
 
     def get_eligible_flags(self, constraints: Constraints, cluster: str) -> PassFlags:
-        """Return one flag for each row of a cluster that says whether a pod may run there."""
+        """Return for each node of a cluster whether a pod may run on that node."""
         shape = self.get_shape_capacity({}, constraints)
         return shape.get_eligible_flags(self.columns.numbers[cluster])
 

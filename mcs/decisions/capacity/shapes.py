@@ -113,12 +113,12 @@ class PodShapeCapacity:
 
     @property
     def is_packed(self) -> bool:
-        """Whether these pods go to the tightest node instead of the node with the most room."""
+        """Whether packing applies, so that the pods prefer nodes with few free accelerators."""
         return self._accelerator > 0 and self._columns.packs_accelerators
 
     @property
     def replicas(self) -> Column:
-        """The number of pods that fit in each cluster after making up for overcommitted nodes."""
+        """The number of pods that fit in each cluster, minus `overcommitted_replicas`."""
         return subtract_overcommitment(self.rooms, self.overcommitted_replicas)
 
     @property
@@ -156,11 +156,11 @@ class PodShapeCapacity:
         )
 
     def list_free_accelerators(self, replicas: Column) -> Column:
-        """Return the free accelerators on the tightest node of each cluster that has replicas."""
+        """Return each cluster's fewest free accelerators on a node where the pod fits."""
         return self._counter.list_free_accelerators(replicas)
 
     def get_eligible_flags(self, cluster: int) -> PassFlags:
-        """Return one flag for each row of a cluster that says whether the pods may run there."""
+        """Return for each node of a cluster whether the pods may run on that node."""
         self.eligible.update((cluster,))
         return self.eligible.rows[self._columns.rows[cluster]]
 
@@ -196,7 +196,7 @@ class PodShapeCapacity:
         return [node.name for row in best_first if (node := nodes[rows.start + row]) is not None]
 
     def list_verdicts(self, allowed: PassFlags) -> list[Verdict | None]:
-        """Return the result of `get_verdict` for each allowed cluster, and None for the others."""
+        """Return the verdict for each allowed cluster, and None for the other clusters."""
         columns, numbers = self._columns, np.flatnonzero(allowed).tolist()
         version = columns.position.tobytes(), allowed.tobytes(), columns.names_unmet_requests
         if self._verdicts[0] != version:
@@ -318,7 +318,7 @@ class PodShapeCapacity:
         return cached[1]
 
     def find_suitable_rows(self, clusters: PassFlags) -> PassFlags:
-        """Return for each node whether it is in `clusters`, and could run such a pod when empty."""
+        """Flag the nodes in `clusters` that could run this pod shape if they were empty."""
         self.eligible.update(np.flatnonzero(clusters).tolist())
         columns = self._columns
         flags: PassFlags = self.eligible.rows & clusters[columns.place]
@@ -327,7 +327,7 @@ class PodShapeCapacity:
         return flags
 
     def compute_suitable_flags(self, cluster: int, rows: list[int]) -> list[bool]:
-        """Return whether such a pod would fit on each of some rows of a cluster if it was empty."""
+        """Return for each node in `rows` whether the pod would fit if the node were empty."""
         columns, is_eligible = self._columns, self.get_eligible_flags(cluster)
         # There are usually only a few rows, for which plain Python is faster than numpy.
         offered, begin = columns.offered.item, columns.rows[cluster].start

@@ -1,4 +1,4 @@
-"""What a remote pod may use of its source cluster, and which targets that leaves for the pod.
+"""Limits a pod's targets according to the permissions that its source cluster gives them.
 
 A source reports its `to.` labels (see `mcs.kubernetes.consent`) as objects of the kind `Consent`.
 Only a source that runs a relay reports them.

@@ -42,7 +42,7 @@ class FleetView(Protocol):
         """The nodes that autoscalers can add, or None if no cluster can scale up."""
 
     def read_hint(self, hint: Hint) -> object:
-        """Return the value that a hint has in this cycle."""
+        """Return the current value of the part of the state that a hint tracks."""
 
     def list_allowed_clusters(self, pods: EquivalenceClass) -> tuple[str, ...]:
         """Return the clusters that no constraint excludes for these pods."""
@@ -140,7 +140,7 @@ class Constraint:
         return (pods,)
 
     def list_stage_rules(self, pods: EquivalenceClass) -> Iterable[str]:
-        """Return the names by which `mcs why` refers to the rules that produce the stages."""
+        """Return the names of the rules that `list_stages` applies, for display in `mcs why`."""
         return ()
 
     def count_allowed(self, pods: EquivalenceClass) -> Column | None:
@@ -162,7 +162,9 @@ class Constraint:
         return self.list_hints(pods)
 
     def explain(self, pods: EquivalenceClass, verdicts: VerdictsByCluster) -> VerdictsByCluster:
-        """Return new verdicts for the clusters that `list_stages` or `count_allowed` excludes.
+        """Return why this rule keeps the pods out of clusters, as a new verdict for each cluster.
+
+        This covers the clusters that `list_stages` or `count_allowed` excludes.
 
         `verdicts` has the results so far. Some clusters may be missing from it.
         """

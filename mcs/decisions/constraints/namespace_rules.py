@@ -38,7 +38,7 @@ class NamespaceRuleConstraint(Constraint):
         return pods.source, pods.namespace, pods.needs
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
-        """Return the hints for the pods' namespace, and for the namespace names in targets."""
+        """Return hints that track the namespace's objects, and which namespace names are taken."""
         return watch_namespace(pods.key.namespace), watch_namespace(TAKEN_NAMES_SCOPE)
 
 

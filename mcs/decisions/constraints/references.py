@@ -64,7 +64,7 @@ class ReferenceConstraint(Constraint):
         return pods.source, pods.namespace, pods.needs, pods.missing, pods.uses_target_identity
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
-        """Return the hints for the pods' namespace, and for the namespace names in targets."""
+        """Return hints that track the namespace's objects, and which namespace names are taken."""
         return watch_namespace(pods.key.namespace), watch_namespace(TAKEN_NAMES_SCOPE)
 
 

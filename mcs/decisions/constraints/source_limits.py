@@ -29,7 +29,10 @@ class _LimitCache(dict[str, dict[str, Resources]]):
 
 
 class SourceLimits(Constraint):
-    """The limits of all sources in all targets, and their use including one cycle's bookings."""
+    """The rule that a source must stay within the resource limits that each target sets for it.
+
+    The bookings of the current cycle count toward the limits.
+    """
 
     def __init__(self, fleet: FleetView) -> None:
         super().__init__(fleet)

@@ -120,7 +120,7 @@ class TopologyConstraint(Constraint):
                 yield self._build_variant(pods, allowed - clusters, combination, preferences)
 
     def list_stage_rules(self, pods: EquivalenceClass) -> Iterator[str]:
-        """Yield the kind and the topology key of each rule that applies to the pods."""
+        """Yield a name for each rule that applies, such as "topology spread over KEY"."""
         for rule, *_ in self._apply_rules(pods):
             kind = "topology spread" if rule.kind == "spread" else f"pod {rule.kind}"
             yield f"{kind} over {rule.key}"
@@ -299,8 +299,8 @@ def _list_scopes(
         case "affinity":
             if clusters := _find_clusters_to_join(applied.counts, pods):
                 return [Scope(allowed & clusters)]
-            # The pods that this pod needs usually run in its source. The source is also the only
-            # cluster that is known to be large enough if the workload runs there without mcs.
+            # Try the source first, because the pods that the affinity selects usually run there. If
+            # the workload runs there without mcs, the source is also known to be large enough.
             return [Scope(allowed & {pods.source}), Scope(allowed)]
 
 

@@ -18,7 +18,7 @@ _MAX_CACHED_RESULTS: Final = 20_000
 
 
 class FilterResult(NamedTuple):
-    """The clusters in which some pods may run, regardless of free capacity.
+    """The clusters in which the pods of a class may run, regardless of free capacity.
 
     Attributes:
         exclusions: For each cluster, the reason why it is excluded, or None.

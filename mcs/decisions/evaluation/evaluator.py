@@ -148,7 +148,7 @@ class Evaluator:
         )
 
     def list_variants(self, pods: EquivalenceClass) -> list[tuple[EquivalenceClass, PassFlags]]:
-        """Return each distinct result of `adapt`, with the allowed clusters that produce it."""
+        """Group the allowed clusters by the requests and constraints that the pods have in them."""
         clusters, adapted = self._rules[pods].clusters, self._rules[pods].adapted
         if not adapted:
             return [(pods, clusters.flags)]
@@ -165,12 +165,15 @@ class Evaluator:
         return stages
 
     def list_stage_rules(self, pods: EquivalenceClass) -> list[str]:
-        """Return the names of the rules that produce the stages of the pods."""
+        """Return the names of the rules that restrict the pods in `Constraint.list_stages`."""
         constraints = self._rules[pods].constraints
         return [name for each in constraints for name in each.list_stage_rules(pods)]
 
     def get_widest_stage(self, pods: EquivalenceClass) -> EquivalenceClass:
-        """Return the last stage of the pods, or a variant without clusters if there is no stage."""
+        """Return the least restricted variant of the pods (see `Constraint.list_stages`).
+
+        If there is no variant to try, return a variant that allows no cluster.
+        """
         stages = list(self.list_stages(pods))
         return stages[-1] if stages else pods.skip_clusters(self.clusters)
 
@@ -281,7 +284,7 @@ class Evaluator:
         return self._get_chooser(grows=grows).scores.compute_shape_fit(shape, cluster)
 
     def get_shape(self, adapted: EquivalenceClass, *, grows: bool = False) -> PodShapeCapacity:
-        """Return the capacity tracker for a result of `adapt`."""
+        """Return the capacity tracker for a class that was already adapted to a cluster."""
         constraints, key = adapted.constraints, adapted.key.shape
         if not grows:
             return self.scores.get_shape_capacity(adapted.requests, constraints, key)
@@ -405,7 +408,10 @@ class _LazyFleet:
 
 
 def adapt_between_cycles(state: State, proxy: Proxy, cluster: str) -> EquivalenceClass:
-    """Return the result of `Evaluator.adapt` for a simulated pod, at a fraction of the cost."""
+    """Return a simulated pod's class with the requests and constraints that it has in `cluster`.
+
+    This function gives the same result as `Evaluator.adapt`, but is much faster.
+    """
     pods = original = state.backlog.queue.compute_equivalence_class(proxy)
     fleet = cast("FleetView", _LazyFleet(state))
     for create in CONSTRAINTS:

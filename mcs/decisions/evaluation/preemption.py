@@ -191,7 +191,7 @@ class PreemptionPlanner:
         return rows[order]
 
     def _select_feasible(self, pods: EquivalenceClass, clusters: PassFlags) -> Rows:
-        """Return the rows on which a pod fits once all lower-priority pods are gone.
+        """Return the rows of the nodes where a pod fits if all lower-priority pods are preempted.
 
         A node that is reserved for a pod ahead in the queue does not qualify.
         """

@@ -179,7 +179,7 @@ class ReservedCapacity:
 
     @cached_property
     def is_unreserved(self) -> PassFlags:
-        """For each row of the capacity, whether its node has no honored reservation."""
+        """For each node, whether it is free of reservations that the current pod must honor."""
         return np.ones(len(self._scores.columns.nodes), np.bool_)
 
     @cached_property
@@ -308,7 +308,8 @@ class ReservedCapacity:
             # A gang is placed as a whole, when its first member reaches the head of the queue.
             order = order if members in self.placed_gangs else members.waiting[0]
         elif members is None and proxy.deadline_s:
-            # One tick covers the rounding of the clock, and another the creation of the delegate.
+            # Estimate the pod's start with a margin of two clock ticks: one because the time is
+            # rounded down, and one for creating the delegate.
             starts_s = get_reservation_time_s(self._state) + 2 * get_tick_s(self._state)
             ends_s = starts_s + round_up_deadline(proxy.deadline_s)
         rank = self._queue.get_rank(order)

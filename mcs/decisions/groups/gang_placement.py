@@ -160,7 +160,10 @@ def _place_across_clusters(
 
 
 def _list_orders(members: Sequence[GangMember[S]], options: Sequence[int]) -> list[list[int]]:
-    """Return the orders in which to try the members, given how many of each kind would fit."""
+    """Return one or two orders in which to try the members, with the hardest to place first.
+
+    For each member, `options` holds the number of pods of its shape that would fit.
+    """
     counts = Counter(member.shape for member in members)
     first = sorted(range(len(members)), key=options.__getitem__)
     second = sorted(first, key=lambda index: options[index] / counts[members[index].shape])

@@ -126,7 +126,7 @@ def place_group(
 def list_clusters_to_skip(
     evaluator: Evaluator, classes: Sequence[EquivalenceClass], group_cluster: str
 ) -> Iterator[set[str]]:
-    """Yield the clusters that each stage of the search skips (see `constraints.backoff`)."""
+    """Yield the clusters that each round of the search skips (see `constraints.backoff`)."""
     clusters = set(evaluator.clusters)
     others = clusters - {group_cluster} if group_cluster else set()
     # The members of a gang fail together, so the member with the most failures has a record of all
@@ -179,8 +179,8 @@ def book_members(
     def is_allowed(pods: EquivalenceClass, cluster: str) -> bool:
         if spread or not (pods.key.conflict and isinstance(capacity, PreemptionPlanner)):
             return True
-        # The preemption planner does not know which members conflict. At least rule out the
-        # clusters that have too few nodes.
+        # The preemption planner ignores that conflicting members need separate nodes. As an
+        # approximation, exclude the clusters that have fewer nodes than conflicting members.
         if evaluator.features.whole_queue:
             rivals = {each for each in classes if each.key.conflict == pods.key.conflict}
             return capacity.count_nodes(rivals, cluster) >= conflicts[pods.key.conflict]
@@ -254,7 +254,8 @@ def mark_gang_start(state: State, outcome: GangOutcome, events: list[PodPlaced])
     if not outcome.starts:
         return events
     members = state.backlog.queue.groups[state.backlog.proxies[events[0].uid].group_key]
-    # A member of a spread gang can move on its own, so it does not wait for the other delegates.
+    # If a gang may span clusters, each member can be moved separately. Its delegates are therefore
+    # not gated, and do not wait for each other.
     start = GangStart(
         id=events[0].placement,
         size=len(events),

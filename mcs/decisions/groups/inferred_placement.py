@@ -63,13 +63,14 @@ _OWN_RULES: Final = frozenset({Exclusion.NODE_SELECTOR, Exclusion.NODE_AFFINITY}
 def place_inferred_group(
     state: State, evaluator: Evaluator, preemption: PreemptionPlanner, members: GroupMembers
 ) -> GangOutcome:
-    """Evaluate an inferred group, and book nodes for its waiting members if they start it."""
+    """Evaluate an inferred group. If it has no cluster yet, try to book nodes for its members."""
     active = list_active_placements(state, members)
     if cluster := find_inferred_cluster(state, members, active):
         return GangOutcome(group_cluster=cluster, fits=not _is_leaving_cluster(active))
     if members.is_gathering:
         return GangOutcome(is_gathering=True)
-    # A member that lacks an object in its source fits nowhere, and must not hold back the others.
+    # A member fits nowhere if an object that it references is missing in its source. Skip such
+    # members, so that they do not block the rest of the group.
     proxies = [state.backlog.proxies[uid] for *_, uid in members.waiting]
     proxies = [proxy for proxy in proxies if not proxy.missing]
     waiting = [state.backlog.queue.compute_equivalence_class(proxy) for proxy in proxies]
@@ -158,11 +159,13 @@ def refine_member_verdicts(
         return refined
     own = evaluator.filter_clusters(pods).exclusions[evaluator.clusters.index(source)]
     if own is not None and own.reason is not Exclusion.BACKOFF:
-        # The pin would hide that the source is cordoned, for example.
+        # Report why the source itself is excluded, for example because it is cordoned. Otherwise,
+        # the verdict would only say that the pod is pinned to its group's cluster.
         refined[source] = own
     elif outcome.awaited_cluster and _count_when_empty(state, evaluator, pods, source):
-        # Starting this member would tie the group to a source that is too small for it. The members
-        # for which the source has no suitable node still wait there, in case it can scale up.
+        # If this member started in its source, the whole group would have to follow, and the source
+        # is too small for the group. A member that fits on no node of the source skips this branch,
+        # so that it can still trigger a scale-up in the source.
         refined[source] = Excluded(reason=Exclusion.GROUP_ELSEWHERE, detail=outcome.awaited_cluster)
     return refined
 
@@ -274,7 +277,8 @@ def _count_when_empty(
             continue
         node = build_prospective_node(cluster, pool.seen, "")
         if fits_empty_node(pods.requests, pods.constraints, node):
-            # A pool without a limit reports the total that it can add as a single node.
+            # A pool without a node limit is reported as one large node that has all the capacity
+            # that the pool can add.
             new_nodes = max(pool.seen.limit - pool.seen.nodes, 0) if pool.seen.limit else 1
             count += new_nodes * count_replicas(pods.requests, node, {})[0]
     return count

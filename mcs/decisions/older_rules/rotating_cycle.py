@@ -87,7 +87,10 @@ def _select_classes(evaluator: Evaluator) -> list[EquivalenceClass]:
 
 
 def _select_paused(state: State, classes: list[EquivalenceClass]) -> list[EquivalenceClass]:
-    """Return the classes whose first pod has a paused reservation, which schema 11 never skips."""
+    """Return the classes whose first pod has a paused reservation.
+
+    With schema 11 of the event log, a cycle never skips these classes.
+    """
     if not state.features.stable_pauses:
         return []
     proxies, now_s = state.backlog.proxies, get_reservation_time_s(state)

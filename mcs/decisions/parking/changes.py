@@ -37,7 +37,7 @@ class _SeenReservation(NamedTuple):
 
 
 class ChangeTracker:
-    """The parking lot of a state, and how much of that state the last cycle has seen.
+    """A cache of the parked classes that tracks changes to the state between cycles.
 
     Attributes:
         rows: The real nodes that have changed since a cycle last reached the end of the queue.

@@ -69,7 +69,7 @@ class ParkingLot:
         self._uids: dict[Refusal, set[str]] = {}
 
     def add(self, evaluator: Evaluator, refusal: Refusal) -> None:
-        """Park a class that has no refusal yet."""
+        """Park the class of `refusal`. The lot must not already hold a refusal for that class."""
         proxy = refusal.proxy
         self.refusals[refusal.pods] = refusal
         self.awake.discard(refusal.pods)
@@ -92,7 +92,7 @@ class ParkingLot:
             self.paused.add(refusal)
 
     def remove(self, refusal: Refusal) -> None:
-        """Forget a refusal, so that its class is awake."""
+        """Remove a refusal, so that the scheduler tries to place its class again."""
         del self.refusals[refusal.pods]
         self.awake.add(refusal.pods)
         slot = self.slots.pop(refusal)
@@ -123,7 +123,7 @@ class ParkingLot:
         return (refusal,) if refusal.group_key is None else self.by_group[refusal.group_key]
 
     def list_in_slots(self, slots: Rows) -> list[Refusal]:
-        """Return the refusals in some slots of the table."""
+        """Return the refusals of the parked classes at the given indexes of the `RoomTable`."""
         return list(map(self.by_slot.__getitem__, slots.tolist()))
 
     def list_due(self, window: ReviewWindow, *, by_namespace: bool = False) -> list[Refusal]:

@@ -121,7 +121,7 @@ class RoomTable:
     def count_fitting(
         self, evaluator: Evaluator, slots: Rows, rows: Rows, *, is_exact: bool = True
     ) -> Column:
-        """Count the pods of each slot that fit on some real nodes, if necessary by preemption.
+        """Count each class's pods that fit on the given real nodes, if necessary by preemption.
 
         Without `is_exact`, each node counts for at most one pod, which is faster.
         """

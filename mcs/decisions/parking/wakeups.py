@@ -36,7 +36,8 @@ class Wakeups:
     def __init__(self, evaluator: Evaluator, queue: ActiveQueue, *, defers: bool) -> None:
         self._evaluator = evaluator
         self._queue = queue
-        # A cycle that defers pods cannot use refusals that lack their `source_signal`.
+        # A cycle that records why pods wait (`defers`) needs `Refusal.source_signal`, which other
+        # cycles do not compute. Using `defers` as the cache version keeps their refusals apart.
         self._tracker = evaluator.scores.get_cache(ChangeTracker, defers)
         self._tracker.catch_up(evaluator)
         self.lot = self._tracker.lot
@@ -58,7 +59,7 @@ class Wakeups:
         self._tracker.quiet_version = version
 
     def begin(self) -> None:
-        """Add the classes that are awake to the queue, and find the candidates."""
+        """Queue the classes that must be evaluated, and find the parked classes that may fit."""
         self._tracker.quiet_version = None
         self._tracker.wake(self.lot.fragile)
         for pods in self.lot.awake:
@@ -70,13 +71,13 @@ class Wakeups:
         self._tracker.rows = self._released_rows
 
     def signal(self, hints: Iterable[Hint]) -> None:
-        """Wake the refusals that depend on some hints, because this cycle has changed something."""
+        """Wake the parked classes that depend on `hints`, after a change within this cycle."""
         for hint in hints:
             for pods in self._tracker.wake(self.lot.by_hint.get(hint, ())):
                 self._queue.add(pods)
 
     def note_placed(self, places: dict[str, NodeChoice]) -> None:
-        """Record some placements, and wake the refusals that a constraint may now admit."""
+        """Record new placements, and wake the parked classes that a constraint may now admit."""
         backlog = self._evaluator.state.backlog
         for uid, choice in places.items():
             self._tracker.placed[format_placement_id(uid, backlog.proxies[uid].attempts + 1)] = (

@@ -96,7 +96,7 @@ class PlacementCycle:
         return all(map(self._budget.try_add_decision, decisions)) and is_complete
 
     def take_turns(self, stop: StopCondition | None = None) -> bool:
-        """Give the pods their turns in queue order. Return False if the cycle ends early."""
+        """Try to place the waiting pods in queue order. Return False if the cycle ends early."""
         wakeups, parked = self._wakeups, self._wakeups.lot.refusals
         for turn in self._list_turns():
             if stop is not None and stop(turn):
@@ -109,7 +109,10 @@ class PlacementCycle:
         return True
 
     def list_refusals(self) -> list[Refusal]:
-        """Return the refusals that have reasons to report. Call `take_turns` first."""
+        """Return the refusals of the pods whose reasons for waiting should be reported.
+
+        Call `take_turns` first.
+        """
         return [each for each in self._wakeups.lot.refusals.values() if not each.is_silent]
 
     def is_postponed(self, pods: EquivalenceClass) -> bool:
@@ -229,8 +232,9 @@ class PlacementCycle:
         if attempt.places:
             if wakeups.lot.refusals:
                 wakeups.note_placed(attempt.places)
-            # Only the work for placed pods counts. The work for refused pods depends on which
-            # classes were parked, and a cache must not influence where a cycle ends.
+            # Count only successful evaluations toward the cycle's work limit. The cost of failed
+            # evaluations depends on the cache of parked classes, and a cache must not influence
+            # where a cycle ends.
             if work := self.evaluator.work - work_before:
                 self._work += work
                 self._shares.charge(pods, work * self._shares.total // MAX_WORK)
@@ -268,7 +272,8 @@ class PlacementCycle:
         self._add_to_lot(refusal)
 
     def _add_to_lot(self, refusal: Refusal) -> None:
-        # Placements matter only to parked classes, so none were noted while the lot was empty.
+        # The cycle skips `note_placed` while no class is parked. Make up for the skipped calls
+        # before parking the first class.
         if not self._wakeups.lot.refusals:
             self._wakeups.note_placed(self.placed)
         self._wakeups.park(refusal)

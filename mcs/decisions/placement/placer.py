@@ -133,8 +133,8 @@ class Placer:
         self.groups[key] = outcome
         members = self._state.backlog.queue.groups[key]
         if outcome.places:
-            # Members beyond the size of a gang follow in their own turns. In older logs, they
-            # follow in the next cycle.
+            # If a gang has more waiting members than its size, the extra members are placed when
+            # the queue reaches them. In older event logs, they are placed in the next cycle.
             has_followers = (
                 self._state.features.whole_queue
                 and len(members.waiting) > len(outcome.places)

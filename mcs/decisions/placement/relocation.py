@@ -146,7 +146,7 @@ def _returns_to_source(state: State, proxy: Proxy, placement: Placement) -> bool
 
 
 def _avoids_released_nodes(state: State, placement: Placement) -> bool:
-    """Return whether a delegate without a node must stay off nodes that are no longer reserved."""
+    """Return whether an unscheduled delegate still avoids a node whose reservation has ended."""
     if not placement.avoids or placement.runs_locally or placement.seen is None:
         return False
     reserved = (node for each in state.node_reservations.values() for node in each.nodes)
@@ -172,7 +172,7 @@ def _may_try_source(state: State, evaluator: Evaluator, proxy: Proxy, placement:
 def _build_withdrawals(
     state: State, placements: Sequence[Placement], destination: str
 ) -> list[PlacementWithdrawn]:
-    """Build the withdrawals that the placements still need in order to move to `destination`."""
+    """Build the withdrawals that move pods to `destination`, omitting any already decided."""
     events = []
     for placement in placements:
         # An older agent cannot hold a local pod, so it must bind the pod to the virtual node of the

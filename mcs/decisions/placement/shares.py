@@ -30,7 +30,7 @@ _MAX_POSTPONED_CLASSES: Final = 256
 
 
 class NamespaceShares:
-    """The bytes that each namespace has used in a cycle, and the pods that were postponed.
+    """A tracker that divides a cycle's size limit for placements equally among namespaces.
 
     Attributes:
         total: The bytes of all namespaces after which the cycle ends.
@@ -63,7 +63,7 @@ class NamespaceShares:
             self.over_share.add(namespace)
 
     def is_over_share(self, pods: EquivalenceClass) -> bool:
-        """Return whether the namespace of some pods has used its share."""
+        """Return whether the pods' namespace has exceeded its share of the cycle's size limit."""
         return self.is_active and (pods.key.source, pods.key.namespace) in self.over_share
 
     def try_postpone(self, turn: Turn) -> bool:
@@ -75,7 +75,8 @@ class NamespaceShares:
         if pods.key.group or not self._may_postpone_more():
             return False
         evaluator.reserved.honor_reservations_ahead_of(evaluator.state.backlog.proxies[turn.uid])
-        # Stages can narrow with each placement, so the room that they have now guarantees nothing.
+        # Rules such as topology spread can allow fewer nodes after each placement. A pod with such
+        # a rule may fit now but not later, so it is unsafe to postpone.
         if evaluator.get_widest_stage(pods) is not pods:
             return False
         replicas = sum(evaluator.count_placeable(pods).tolist())
@@ -88,7 +89,11 @@ class NamespaceShares:
         return True
 
     def try_overtake(self, places: Iterable[tuple[EquivalenceClass, NodeChoice]]) -> bool:
-        """Add these placements to the demand, and return whether all postponed pods still fit."""
+        """Return whether pods may be placed before the postponed pods that are ahead of them.
+
+        They may if all postponed pods will still fit. The requests in `places` also count in later
+        checks.
+        """
         if not self.postponed:
             return True
         if len(self.postponed) >= _MAX_POSTPONED_CLASSES:

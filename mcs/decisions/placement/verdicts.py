@@ -1,4 +1,4 @@
-"""Assembles the reasons why a refused pod waits, for deferrals and for explanations."""
+"""Collects the reasons why a pod cannot be placed, for the event log and for `mcs why`."""
 
 from __future__ import annotations
 

@@ -28,7 +28,10 @@ class BestFit(msgspec.Struct, frozen=True):
     """The policy that prefers the cluster whose tightest node has the fewest free accelerators."""
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:  # noqa: ARG002 # replicas reflect the requests
-        """Score each cluster by its tightest node first, and by its replicas second."""
+        """Score each cluster higher the fewer accelerators are free on its best-fitting node.
+
+        In a tie, the cluster in which fewer of these pods fit gets the higher score.
+        """
         assert candidates.free_accelerators is not None, "the pod must request an accelerator"
         return compute_best_fit_scores(candidates.free_accelerators, candidates.replicas)
 

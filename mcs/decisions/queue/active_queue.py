@@ -37,7 +37,8 @@ class ActiveQueue:
         # compared twice as fast as nested tuples.
         self._turns: list[tuple[Any, ...]] = []
         self._added: set[EquivalenceClass] = set()
-        # The highest rank that has had its turn, or None once the end of the queue was reached.
+        # The rank of the furthest pod that this cycle has reached in the queue, or None after the
+        # end of the queue.
         self._position: Rank | None = ()
 
     def add(self, pods: EquivalenceClass) -> None:

@@ -60,7 +60,10 @@ class ReviewWindow(NamedTuple):
         return self.period_ms > 0 and self.after_ms == self.until_ms
 
     def select(self, phases: Column) -> PassFlags:
-        """Return the result of `includes` for each of several results of `get_review_phase`."""
+        """Return for each pod or namespace whether its periodic review is due.
+
+        `phases` holds their time offsets within the review period (see `get_review_phase`).
+        """
         if not self.period_ms:
             return np.ones(len(phases), np.bool_)
         return (self.until_ms - phases) % self.period_ms < self.until_ms - self.after_ms
@@ -81,7 +84,10 @@ def estimate_review_cost(state: State) -> int:
 
 
 def get_review_window(state: State, longest_s: int = MAX_AMOUNT) -> ReviewWindow:
-    """Return the reviews that the next cycle has to do, at least about every `longest_s`."""
+    """Return the time window that determines which waiting pods the next cycle reviews.
+
+    `longest_s` is an approximate limit on the time between two reviews of the same pod.
+    """
     period_s = len(state.backlog.queue.classes) * estimate_review_cost(state) // VERDICTS_PER_S
     is_long = period_s >= _SHORT_QUEUE_S and state.features.whole_queue
     period_ms = _round_period(min(period_s, longest_s)) if is_long else 0

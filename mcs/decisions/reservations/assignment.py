@@ -102,7 +102,7 @@ class ClusterAssignment:
                 self._rows_by_conflict.setdefault(conflict, []).append(self._rows[name])
 
     def can_hold(self, nodes: Sequence[ReservedNode]) -> bool:
-        """Return whether some nodes may stay reserved, and would have room once drained."""
+        """Return whether `nodes` may stay reserved, and would fit their requests once drained."""
         if len(nodes) > self.nodes_left or any(node.name not in self._rows for node in nodes):
             return False
         rows = [self._rows[node.name] for node in nodes]
@@ -203,7 +203,10 @@ class ClusterAssignment:
 
 
 def _rank_shortfalls(needed: Matrix, free: Matrix) -> Column:
-    """Return the share of the needed amounts that each node lacks, summed over the resources."""
+    """Score each node by how far it is from fitting the requests. A lower score is better.
+
+    The score adds up the missing fraction of each requested resource.
+    """
     lacking = needed - np.clip(free, 0, needed)
     # Large amounts are divided first, so that the multiplication cannot overflow.
     unit = np.maximum(needed >> 32, 1)

@@ -80,7 +80,7 @@ def compute_lack(state: State, evaluator: Evaluator, node: ReservedNode) -> Reso
 
 
 def sum_requests(nodes: Iterable[ReservedNode]) -> Resources:
-    """Return the total of the requests that are reserved on some nodes."""
+    """Return the total of the requests that are reserved on the given nodes."""
     return _sum_amounts(node.requests for node in nodes)
 
 

@@ -147,7 +147,7 @@ class ReservationPlanner:
         return sorted(self._decisions.values(), key=lambda each: isinstance(each, NodesReserved))
 
     def note_placed(self, places: dict[str, NodeChoice]) -> None:
-        """Stop reserving capacity for any holder among the pods that were placed together."""
+        """End the reservations of the pods that were just placed."""
         for uid in places.keys() & self._held.keys():
             del self._held[uid]
             self.change_count += 1
