@@ -12,4 +12,11 @@ record of that attempt, and a *deferral* is the decision that records why the po
 A pod's *turn* is the moment when a cycle reaches the pod in the queue. A node's *row* is its index
 in the capacity arrays. A *stage* is one of the variants that a cycle tries in order (see
 `Constraint.list_stages`), and is unrelated to the stages of a workflow.
+
+A pod's *rank* is its position in the queue. A node is *eligible* for a pod if it passes the pod's
+node filters, and *suitable* if the pod would also fit on the empty node. A *real* node already
+exists, unlike a prospective node. A cycle is *full* when its decisions reach the size limit.
+
+A *schema* is a version of the event log's format. The rules of older schemas remain in the code,
+because `mcs verify` must reproduce the decisions in older logs.
 """

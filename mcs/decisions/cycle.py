@@ -11,8 +11,8 @@ The steps are:
 7. Move pods that cannot start in their target (`relocation`).
 8. Compact the log (`compaction`).
 
-The same state always gives the same decisions, and the state after them gives no further ones.
-Decisions that exceed the cycle's budget are left to the next cycle.
+The same state always gives the same decisions. Once those decisions are applied, another cycle has
+nothing more to decide. Decisions that exceed the cycle's budget are left to the next cycle.
 """
 
 from __future__ import annotations
@@ -75,7 +75,10 @@ def decide_upkeep(state: State, budget: CycleBudget) -> bool:
 def create_placement_cycle(
     state: State, budget: CycleBudget, *, is_private: bool = False, defers: bool = True
 ) -> PlacementCycle:
-    """Create the placement cycle of the active schema. For `is_private`, see `Evaluator`."""
+    """Create the step that places pods, with the rules of the event log's active schema.
+
+    If `is_private` is true, the step uses its own caches instead of the scheduler's.
+    """
     evaluator = Evaluator(state, is_private=is_private)
     if not state.features.whole_queue:
         return RotatingCycle(evaluator, budget)
@@ -89,8 +92,8 @@ def compute_cycle_decisions(state: State) -> tuple[Decision, ...]:
 
 def warm_up_caches(state: State) -> None:
     """Build the caches that the first cycle needs, without deciding anything."""
-    # The arrays for an oversized node could exhaust the memory of a standby before it has activated
-    # the schema that limits the node.
+    # Older log schemas do not limit the size of a node's report. Skip the warm-up if such a log has
+    # an oversized node, because the arrays for that node could exhaust a standby's memory.
     if (
         state.features.size_limits
         or state.inventory.cache

@@ -1,8 +1,8 @@
 """Packs the decisions of a cycle into frames that are chained to earlier frames by digests.
 
 Frames are ordered by target, source and index, and events keep their order within a subject. One
-chain of digests covers the whole stream, and another covers each subject. A reader of either can
-therefore detect a frame that was removed, changed, moved or forged.
+chain of digests covers the whole stream, and another covers each subject. A reader of the stream or
+of one subject can therefore detect a frame that was removed, changed, moved or forged.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ class FramedCycle(msgspec.Struct, frozen=True):
     """The frames of one cycle, which are appended to the log together.
 
     Attributes:
-        after: The sequence that the append must directly follow.
+        after: The sequence number that the stream must end with for the append to succeed.
         frames: The frames, in order.
         messages: The subject and encoded bytes of each frame.
     """

@@ -33,7 +33,7 @@ from mcs.events.shortening import (
 LARGE_DECISION_BYTES: Final = 3 * FRAME_BYTES
 """The size above which a decision is shortened."""
 _MAX_DECISION_BYTES: Final = 1000 * 1024
-"""The default message size of NATS, less the room for the headers of the message and the frame."""
+"""The default maximum message size of NATS, minus space for the message and frame headers."""
 
 _SHORTENED_FIELDS: Final[dict[type[Decision], tuple[str, ...]]] = {
     PodPlaced: ("victims",),

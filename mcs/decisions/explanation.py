@@ -98,7 +98,7 @@ class ClusterChoice(NamedTuple):
         scores: The score of each cluster that was compared. This is empty if the cluster was chosen
             in another way, such as by preemption or for a whole group.
         demoted: The clusters that would have won by the pod's score alone.
-        stage_rules: The names of the rules behind `Demotion.STAGES`.
+        stage_rules: The names of the rules, such as topology spread, that can override the scores.
     """
 
     target: str
@@ -112,7 +112,8 @@ class PodEvaluation(NamedTuple):
     """The scheduler's evaluation of a waiting pod.
 
     Attributes:
-        pods: The pod's class. It is pinned if the pod follows its group.
+        pods: The pod's class. If the pod must join its group, the class is pinned to the group's
+            cluster.
         group: The result for the pod's group, if it has one.
         clusters: The result of each cluster, sorted by name.
         choice: The pod's placement, or None if the cycle does not place the pod.
@@ -191,7 +192,7 @@ class TrialCycle:
         return turns
 
     def run_turns(self, turns: int) -> None:
-        """Run the given number of turns."""
+        """Run the cycle for `turns` attempts to place a pod, and then stop."""
         numbers = count()
         self._cycle.take_turns(lambda _: next(numbers) == turns)
 
@@ -221,7 +222,7 @@ class TrialCycle:
         return self._evaluate(proxy, self.find_group_outcome(proxy))
 
     def explain_placement(self, proxy: Proxy, placed: PodPlaced) -> PodEvaluation:
-        """Explain the placement of a single pod, which the next turn would make."""
+        """Explain why the scheduler is about to place a single pod in the chosen cluster."""
         evaluator, placer, group = self.evaluator, self._placer, None
         evaluator.reserved.honor_reservations_ahead_of(proxy)
         if _is_member(self._get_class(proxy.uid)):
@@ -317,7 +318,7 @@ class TrialCycle:
         return verdicts
 
     def _list_better_clusters(self, result: PodEvaluation, target: str) -> list[str]:
-        """Return the clusters in which a pod fits, and that go before `target` by their score."""
+        """Return the clusters in which a pod fits, and whose score ranks them above `target`."""
         scores = self.evaluator.score_clusters(result.pods)
         chosen = -scores.get(target, -1), target
         return [

@@ -3,11 +3,11 @@
 Scheduling is deterministic, so `mcs verify` can compare every cycle with the log byte for byte
 (invariant I4). There are three exceptions:
 
-- A claim contains a random id and the scheduler's settings. It is only checked for plausibility,
-  and the rest of its frame is recomputed.
+- A scheduler's claim of leadership contains a random id and the scheduler's settings. It is only
+  checked for plausibility, and the rest of its frame is recomputed.
 - A cycle cannot be recomputed if this version lacks its rules or its policy.
-- Neither can the cycles of a scheduler that replaced a newer one, because it did not understand
-  all earlier events.
+- A cycle cannot be recomputed if its scheduler took over from a newer version, because that
+  scheduler did not understand all earlier events.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class CycleReproducibility(StrEnum):
 
     Attributes:
         DECIDED: The whole cycle can be recomputed.
-        CLAIMED: The frame can be recomputed, but not the random claim in it.
+        CLAIMED: The frame can be recomputed, but not its leadership claim, which has a random id.
         FOREIGN_RULES: Nothing can be recomputed, because this version lacks the rules or the
             policy.
     """

@@ -1,8 +1,8 @@
-"""The capacity that nodes would have once they were drained, on which reservations rely.
+"""Computes the capacity that nodes would have once drained, to find the nodes worth reserving.
 
 The pods of DaemonSets never leave a node, but the event log does not say which pods these are. A
-pod that mcs does not manage therefore counts as permanent if it is as small as such pods usually
-are. All other pods are expected to end.
+pod that mcs does not manage therefore counts as permanent if it requests less than one CPU and no
+accelerator, like a typical DaemonSet pod. All other pods are expected to end.
 """
 
 from __future__ import annotations
@@ -30,10 +30,10 @@ class ClusterNodes(NamedTuple):
 
     Attributes:
         nodes: The node in each row, or None for an unused row.
-        rank: The rank of each node's name. The first name has the highest rank.
+        rank: A tie-breaker for each node, which is highest for the alphabetically first name.
         free: The amounts that are free now, by requested resource and row.
-        drained: The amounts that would be free with only the permanent pods.
-        without_elected: The amounts that would be free without the pods of mcs.
+        drained: The amounts that would be free if only DaemonSet-like pods remained.
+        without_elected: The amounts that would be free if all elected pods ended.
     """
 
     nodes: list[NodeState | None]
@@ -44,7 +44,7 @@ class ClusterNodes(NamedTuple):
 
 
 class _CachedCluster(NamedTuple):
-    """The results for one cluster, which are valid until its `change_count` changes."""
+    """The cached usage and pod counts of a cluster, valid until its nodes or pods change."""
 
     change_count: int
     permanent: dict[str, Column]
@@ -60,7 +60,10 @@ class DrainedCapacity:
         self._cached: dict[str, _CachedCluster] = {}
 
     def count_replicas(self, inventory: Inventory, shape: PodShapeCapacity, cluster: str) -> int:
-        """Return how many identical pods would fit in a cluster with nodes, once it was drained."""
+        """Return how many pods of a shape would fit in a cluster once its nodes were drained.
+
+        The cluster must have nodes.
+        """
         replicas = self._get_cached(inventory, cluster).replicas
         if shape not in replicas:
             required = add_pod_slot(shape.requests)

@@ -31,10 +31,10 @@ from mcs.decisions.policies.sums import ReplicaScoreFormula
 from mcs.projections.node_usage import Column, Rows
 
 RANK_BITS: Final = 20
-"""The number of low bits of a key that hold the rank of the node's name."""
+"""The number of low bits in a node's sort key that break ties by node name."""
 
 STALE: Final = -1
-"""The packing key of a cluster whose tightest node must be searched again."""
+"""A marker that the cached best-fit node of a cluster is outdated and must be found again."""
 
 Matrix = npt.NDArray[np.int64]
 """A two-dimensional array of 64-bit integers, usually with one row per resource."""
@@ -78,11 +78,11 @@ class ReplicaCounterArrays(NamedTuple):
     """The arrays from which `kernel.c` counts fitting pods, in the field order of its C struct.
 
     Attributes:
-        changes: The node row of each change.
+        changes: For each recorded change of free capacity, the row of the changed node.
         previous: For each change, the index of the previous change to the same node.
         before: For each change, the amounts that were free on the node before it.
         free: The amounts that are free, by resource and node row.
-        rank: The rank of each node's name. The first name has the highest rank.
+        rank: A tie-breaker for each node, which is highest for the alphabetically first name.
         place: The cluster index of each node.
         ranges: The start and end of each cluster's rows.
         resources: The indexes of the resources that a pod requests, with `pods` first.
@@ -91,7 +91,7 @@ class ReplicaCounterArrays(NamedTuple):
         rooms: The number of pods that fit in each cluster, which the kernel updates.
         tightest_keys: The packing key of each cluster's tightest node, 0 if no pod fits in the
             cluster, or `STALE`.
-        tightest_rows: The row of that node.
+        tightest_rows: The row of each cluster's tightest node.
     """
 
     changes: Column
@@ -166,8 +166,10 @@ class ReplicaCounter:
             changes_start: The index of the first pending change.
             changes_end: The index after the last pending change.
             allowed_clusters: One byte per cluster that says whether the cluster may be chosen.
-            overcommitted: The replicas that earlier bookings will take, one int64 per cluster.
-            score: The scoring policy, expressed as a sum.
+            overcommitted: The number of fitting pods to subtract because of overcommitted nodes, as
+                one int64 per cluster.
+            score: The scoring policy, as fixed points per cluster plus points for the pods that
+                fit.
 
         Returns:
             The row of the node to book, or -1 if the pod fits in no cluster.
@@ -183,14 +185,17 @@ class ReplicaCounter:
         return self.find_best_node_row(slice(*self._table.ranges[scores.argmax()].tolist()))
 
     def find_tightest_node_row(self, cluster: int) -> int:
-        """Return the row of a cluster's tightest node. At least one pod must fit in the cluster."""
+        """Return the row of the node with the fewest free accelerators on which the pod fits.
+
+        Only the nodes of `cluster` are searched. The pod must fit on at least one of them.
+        """
         table = self._table
         if table.tightest_keys[cluster] == STALE:
             self._search_tightest_node(cluster)
         return int(table.tightest_rows[cluster])
 
     def list_free_accelerators(self, replicas: Column) -> Column:
-        """Return each cluster's fewest free accelerators on a node where the pod fits."""
+        """Return the number of free accelerators on each cluster's best-fit node for the pod."""
         keys = self._table.tightest_keys
         for cluster in np.flatnonzero((keys == STALE) & (replicas > 0)).tolist():
             self._search_tightest_node(cluster)
@@ -205,7 +210,7 @@ class ReplicaCounter:
     ) -> int:
         """Return the row of the node that `BestFit` chooses, or -1 if the pod fits in no cluster.
 
-        The arguments are those of `choose_cluster_and_node`.
+        The arguments have the same meaning as in `choose_cluster_and_node`.
         """
         self.apply_node_changes(changes_start, changes_end)
         counts = self._count_in_allowed_clusters(allowed_clusters, overcommitted)
@@ -215,7 +220,10 @@ class ReplicaCounter:
         return int(self._table.tightest_rows[np.where(counts > 0, scores, -1).argmax()])
 
     def compute_packing_keys(self, rows: slice) -> Column:
-        """Return the packing key of each node in `rows`, or 0 for a node on which no pod fits."""
+        """Return a sort key for each node in `rows`, which is higher for fewer free accelerators.
+
+        A node on which no pod fits gets the key 0.
+        """
         table = self._table
         replicas = decode_replica_counts(self.compute_node_sort_keys(rows))
         free = np.maximum(table.free[table.resources[self._accelerator], rows], 0)

@@ -18,7 +18,7 @@ from mcs.projections.state import State
 from mcs.quantities import Resources
 
 PreparedScoring = tuple[ClusterRanking, Scoring, ReplicaScoreFormula | None]
-"""The arguments of `ClusterScores.find_best_cluster_and_node`."""
+"""The inputs for choosing a cluster: the allowed clusters, the policy, and its formula if any."""
 
 
 class NodeChoice(NamedTuple):
@@ -29,9 +29,10 @@ class NodeChoice(NamedTuple):
 
 
 class NodeChooser:
-    """The scoring policy for one table of nodes during one cycle.
+    """The scoring policy of one cycle, applied to either the existing or the prospective nodes.
 
-    If `is_private` is true, the bookings do not affect the scores that the state caches.
+    If `is_private` is true, the chooser uses its own capacity arrays, so that its bookings do not
+    affect the scheduler's cache.
     """
 
     def __init__(
@@ -48,7 +49,7 @@ class NodeChooser:
 
     def is_packed(self, requests: Resources) -> bool:
         """Return whether the policy packs a pod with these requests onto the fullest node."""
-        # The second condition only saves time, because most pods name no accelerator.
+        # The `is_accelerator` check is a fast path, because most pods request no accelerator.
         return (
             self._packing_policy is not None
             and any(map(is_accelerator, requests))

@@ -1,8 +1,8 @@
 """The free capacity of all nodes, as arrays with one entry per node and resource.
 
 The arrays are derived from the inventory and updated node by node, because rebuilding them for each
-cycle would be too slow. A cycle records its bookings only here. The next cycle reads the
-affected nodes from the inventory again, where it finds the decisions that were actually folded.
+cycle would be too slow. A cycle records its bookings only in the arrays. The next cycle reloads the
+booked nodes from the inventory, so a booking lasts only if its decision reached the event log.
 """
 
 from __future__ import annotations
@@ -22,9 +22,12 @@ from mcs.projections.nodes import NodeState, NodeTable
 from mcs.quantities import MAX_AMOUNT, PODS, Resources
 
 FIRST_RANK: Final = (1 << RANK_BITS) - 1
-"""The rank of the first node name in a cluster, which also bounds the nodes per cluster."""
+"""The tie-breaking rank of a cluster's alphabetically first node. Later names count down from it.
+
+This value therefore also limits the number of nodes in a cluster.
+"""
 _MIN_CHANGES: Final = 1 << 16
-"""The minimum number of entries that the list of changes can hold.
+"""The minimum number of entries that the list of node capacity changes can hold.
 
 Each entry stores one amount per resource. With many resources, `_MAX_CHANGED_AMOUNTS` lowers this
 minimum.
@@ -39,8 +42,9 @@ _TOLERATES_ALL: Final = Constraints(tolerations=(Toleration(operator="Exists"),)
 class CapacityColumns:
     """The allocatable and free resources of all clusters' nodes, as arrays with a row per node.
 
-    When the list of changes is full or the arrays grow, a new list starts, and readers must
-    recount.
+    Each change of free capacity is appended to a list, so that the counts of fitting pods can be
+    updated incrementally. When the list is full or the arrays grow, a new list starts, and those
+    counts must be computed from scratch.
 
     Attributes:
         resources: The index of each resource in the arrays. A resource that pods request but no
@@ -48,22 +52,24 @@ class CapacityColumns:
         rows: The range of rows of each cluster.
         ranges: The same ranges as pairs of start and end.
         kind: The `NodeKindRegistry` number of each node.
-        rank: The rank of each node's name in its cluster. The first name has the highest rank.
+        rank: A tie-breaker for each node, which is highest for the first name in its cluster.
         place: The cluster index of each row.
         offered: The allocatable amounts, by resource and row.
         free: The free amounts, by resource and row.
         present: The kinds of nodes in each cluster.
         prices: The lowest node price in each cluster.
         packs_accelerators: Whether pods with accelerators get the tightest node (see `best_fit`).
-        names_unmet_requests: Whether verdicts first name a request that no node could ever meet.
+        names_unmet_requests: Whether verdicts report that a pod is too large for every node.
         overcommitments: For each cluster, the booked amounts that do not fit on their nodes.
         layout: A counter per cluster that increases when the names or kinds of its nodes change.
-        layouts: A counter that increases with any layout, and when a new list of changes starts.
+        layouts: A counter that increases whenever `layout` does, and when a new list of changes
+            starts.
         node_reports: A counter per cluster that increases when any of its nodes is reported.
-        position: A counter per cluster that increases with every change.
+        position: A counter per cluster that increases whenever its nodes or their usage change.
         totals: The allocatable amounts of each cluster's schedulable nodes. Call
             `update_cluster_totals` before reading them.
-        left: The corresponding free amounts. An overcommitted node counts as having nothing free.
+        left: The free amounts of each cluster's schedulable nodes. An overcommitted node counts as
+            having nothing free.
         reported: The rows whose node or pods have changed in the inventory. Unlike `changes`, this
             leaves out the tentative bookings of a cycle.
         changes: The rows whose free amounts changed, up to index `end`.
@@ -183,13 +189,13 @@ class CapacityColumns:
         self.position[self.place[rows]] += 1
 
     def clear_set_aside(self) -> None:
-        """Return the amounts of the last `set_aside` to the free capacity."""
+        """Make the capacity that was set aside for reservations free again."""
         if len(self._aside[0]):
             self.set_aside(self._aside[0][:0], self._aside[1][:, :0])
 
     def merge_ranges(self, clusters: list[int]) -> list[slice]:
         """Return the row ranges of `clusters`, merging adjacent ranges to save numpy calls."""
-        # New shapes often arrive together, and need the same clusters.
+        # Cache the last result, because consecutive calls often pass the same clusters.
         if self._merged[0] != clusters:
             ranges: list[slice] = []
             for rows in map(self.rows.__getitem__, clusters):
@@ -281,16 +287,18 @@ class CapacityColumns:
                         used[self.resources[name], at] = usage.rare[row][name]
         free = self.offered[:, rows] - used
         differs = (free != self.free[:, rows]).any(0)
-        # The verdicts of older schemas also depend on the usage of resources without an index.
+        # In older log schemas, verdicts also depend on resources that the arrays omit. Every
+        # reloaded node must then count as changed, to invalidate the cached verdicts.
         self.position[self.place[rows[differs] if self.names_unmet_requests else rows]] += 1
         rows = rows[differs]
         self._record_changes(rows)
         self.free[:, rows] = free[:, differs]
 
     def _is_current(self, usage: NodeUsageTable, begin: int, rows: Rows) -> bool:
-        """Return whether a few rows already match the inventory, as they do after a placement.
+        """Return whether `rows` are known to match the inventory, as is usual after a placement.
 
-        This check is several times faster than the array operations of `_read`.
+        This check is several times faster than recomputing the rows with numpy. It always returns
+        False for more than `_FEW_ROWS` rows.
         """
         if len(rows) > _FEW_ROWS or usage.rare or not self.names_unmet_requests:
             return False

@@ -49,7 +49,7 @@ class NodeKindRegistry:
         self._labels: dict[str, tuple[dict[str | None, int], Rows]] = {}
 
     def match(self, requirement: Requirement) -> npt.NDArray[np.bool_]:
-        """Return for each kind whether its labels satisfy a requirement."""
+        """Return for each node kind whether its labels satisfy a requirement."""
         key = requirement.key
         values, indexes = self._labels.get(key) or ({}, np.zeros(0, np.intp))
         if len(indexes) < len(self.examples):
@@ -123,13 +123,13 @@ class NodeFilter:
         return self.find_exclusion_for_node_kind(kind)
 
     def find_exclusion_for_node_kind(self, kind: int) -> Excluded | None:
-        """Return why the pod may not run on the identical nodes numbered `kind`, or None."""
+        """Return why the pod may not run on the nodes of a node kind, or None."""
         self._evaluate_new_kinds(kind)
         return self._reasons[kind]
 
     @property
     def pass_flags_by_node_kind(self) -> npt.NDArray[np.bool_] | None:
-        """Whether each set of identical nodes passes, or None if the pod selects nodes by name."""
+        """Whether the pod may run on each node kind, or None if the pod selects nodes by name."""
         if self._by_name:
             return None
         self._evaluate_new_kinds(len(self._kinds.examples) - 1)

@@ -72,7 +72,7 @@ def fits_empty_node(requests: Resources, constraints: Constraints, node: NodeSta
 def _find_exclusion_by_label_choices(
     constraints: Constraints, node: NodeState, choices: LabelChoices
 ) -> Excluded | None:
-    """Return why no labels that an autoscaler can give a new node suit a pod, or None."""
+    """Return an exclusion if an autoscaler cannot label a new node as the pod requires, or None."""
     selector = [
         Requirement(key=key, operator="In", values=(value,))
         for key, value in sorted(constraints.selector.items())

@@ -19,8 +19,8 @@ from mcs.quantities import PODS, Resources
 class PlacedPod(NamedTuple):
     """A live placement that uses or has booked capacity on a node.
 
-    `priority` is the value for a local pod, and the name of the PriorityClass for a remote pod. It
-    is None if the proxy is not known.
+    `priority` is the numeric priority for a local pod, and the name of the PriorityClass for a
+    remote pod. It is None if the proxy is not known.
     """
 
     source: str
@@ -60,7 +60,8 @@ class PlacedPods:
             if before == now:
                 continue
             self._replace(before, now)
-            # A pod's priority can change although the usage of its node does not.
+            # Mark the pod's node as changed even if its usage is the same. The pod's priority may
+            # have changed, which affects the capacity that preemption could free.
             for pod in () if is_first else (*before.values(), *now.values()):
                 if (row := columns.find_row(pod.cluster, pod.node)) is not None:
                     columns.reported.add(row)

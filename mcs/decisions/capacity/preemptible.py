@@ -1,4 +1,4 @@
-"""The capacity that preemption could free on each node, as arrays that outlive a cycle.
+"""The capacity that preemption could free on each node, cached in arrays between cycles.
 
 kube-scheduler does not preempt pods to free DRA devices, so a victim's devices count as still used.
 """
@@ -50,9 +50,9 @@ class PreemptibleUsage:
     Attributes:
         priorities: The priority of the preempting pod in each cluster.
         amounts: The summed requests of the pods with a lower priority, by resource and row.
-        lowest: The lowest priority of those pods in each row.
-        highest: Their highest priority in each row.
-        has_victims: For each cluster, whether it has any such pod.
+        lowest: The lowest priority among the preemptible pods on each node.
+        highest: The highest priority among the preemptible pods on each node.
+        has_victims: For each cluster, whether it has any preemptible pod.
         free: The array `CapacityColumns.free` for which `amounts` was built. If that array is
             replaced, this object is outdated.
         seen: The number of entries of `CapacityColumns.reported` that the arrays include.
@@ -68,7 +68,7 @@ class PreemptibleUsage:
 
 
 class _UsageCache(dict[tuple[int, ...], PreemptibleUsage]):
-    """The preemptible usage for each list of priorities."""
+    """The capacity that preemption could free, keyed by the preemptor's priority per cluster."""
 
 
 class RunningPods:
@@ -82,7 +82,7 @@ class RunningPods:
 
     @cached_property
     def placed(self) -> PlacedPods:
-        """The index of the elected pods."""
+        """The up-to-date index of the elected pods that use capacity, by node and by source."""
         placed = self._scores.get_cache(PlacedPods)
         placed.refresh(self._state, self._columns)
         return placed
@@ -118,7 +118,10 @@ class RunningPods:
         return self._on_nodes[node]
 
     def get_preemptible(self, priorities: tuple[int, ...]) -> PreemptibleUsage:
-        """Return what a pod with these priorities could free by preemption on each node."""
+        """Return the resources that a pod could free on each node by preempting other pods.
+
+        `priorities` holds the priority of the preempting pod in each cluster.
+        """
         columns, cache = self._columns, self._scores.get_cache(_UsageCache, self.version)
         usage = cache.get(priorities)
         if usage is None or usage.free is not columns.free:
@@ -165,9 +168,10 @@ class RunningPods:
                 usage.amounts[columns.get_resource_indexes(self._list_kept({}, node)), row] = 0
 
     def _select_pods(self, changed: list[int]) -> tuple[Rows, Rows, list[tuple[int, Resources]]]:
-        """Return the node row and the kind of each pod on the changed nodes, and the kinds.
+        """List the pods on the nodes whose rows are in `changed`.
 
-        A kind is a pair of priority and requests.
+        The result has three parts: each pod's node row, each pod's index into the third part, and a
+        list of (priority, requests) pairs.
         """
         columns, inventory = self._columns, self._state.inventory
         rows, numbers = [], []

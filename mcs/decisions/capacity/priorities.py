@@ -32,7 +32,7 @@ class ResolvedPriority(NamedTuple):
 
 
 class PriorityTable:
-    """A cache of priorities, which is valid while `get_priorities_version` stays the same."""
+    """A cache of each cluster's PriorityClasses, valid until `get_priorities_version` changes."""
 
     def __init__(self) -> None:
         self._classes: dict[str, dict[str, ReportedPriorityClass]] = {}
@@ -85,7 +85,7 @@ class PriorityTable:
 
 
 def get_priorities_version(state: State) -> object:
-    """Return a value that changes whenever a result of a `PriorityTable` could change."""
+    """Return a value that changes whenever cached pod priorities could become outdated."""
     return state.objects.changes.get(""), state.inventory.pods.lowest_priority, state.schema
 
 
@@ -95,5 +95,5 @@ def get_priority_class_name(needs: Iterable[Dependency]) -> str:
 
 
 def clamp_priority(priority: int) -> int:
-    """Limit a reported priority to the range that fits into an array."""
+    """Limit a reported priority to the range that fits into an int64 array."""
     return max(-MAX_AMOUNT, min(priority, MAX_AMOUNT))

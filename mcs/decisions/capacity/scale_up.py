@@ -45,9 +45,10 @@ def was_created_by(proxy: Proxy, time_s: int) -> bool:
 
 
 def list_unmet_priority_cutoffs(state: State, class_name: str) -> tuple[str, ...]:
-    """Return the `PRIORITY_CUTOFF_LABEL` values of the pools that ignore pods of a PriorityClass.
+    """Identify the node pools that do not scale up for a PriorityClass because it is too low.
 
-    An empty `class_name` stands for pods that name no class.
+    The result holds the `PRIORITY_CUTOFF_LABEL` values of those pools. An empty `class_name` stands
+    for pods that name no class.
     """
     unmet: set[str] = set()
     for (cluster, _), pool in state.inventory.prospects.pools.items():

@@ -33,13 +33,13 @@ NEVER_COMPUTED: Final = -2
 """The placeholder version of a value that has not been computed yet."""
 
 _MAX_FLAGS: Final = 64 * 1024 * 1024
-"""The limit on cached one-byte node flags, summed over all filters."""
+"""The memory limit in bytes for cached filter results, which take one byte per filter and node."""
 _T = TypeVar("_T")
 _MAX_SHAPES: Final = 20_000
 MAX_RANKINGS: Final = 20_000
 _SPARE_KINDS: Final = 10_000
 _MAX_WEIGHT: Final = 1 << 40
-"""The cap on preference weights, which keeps scores within 64 bits for any event."""
+"""The cap on preference weights, which keeps scores within 64 bits whatever an agent reports."""
 
 _encoder = msgspec.json.Encoder(order="sorted")
 
@@ -61,8 +61,9 @@ class ClusterRanking:
 
     Attributes:
         open: For each cluster, whether the pods may run there.
-        among: The same flags as bytes, for the kernel.
-        layouts: The version of the node layouts at which all open clusters were counted.
+        among: The same flags as bytes, for the C code.
+        layouts: The value of `CapacityColumns.layouts` when the fitting pods were last counted in
+            all allowed clusters.
     """
 
     def __init__(self, shape: PodShapeCapacity, source: str, allowed_clusters: PassFlags) -> None:
@@ -166,7 +167,7 @@ class ClusterScores:
     ) -> PodShapeCapacity:
         """Return the capacity tracker for pods with these requests and constraints.
 
-        `key` is the JSON encoding of both, if the caller already has it.
+        `key` is the JSON encoding of `(requests, constraints)`, if the caller already has it.
         """
         key = key or _encoder.encode((requests, constraints))
         shape = self._shapes.get(key)
@@ -255,8 +256,8 @@ class ClusterScores:
     ) -> tuple[str, str] | None:
         """Return the cluster with the highest score and its best node, or None if nothing fits.
 
-        Ties go to the first name. If the policy is `BestFit` or can be expressed as the sum
-        `score`, the kernel evaluates it directly, which is faster.
+        Ties go to the first cluster in alphabetical order. `score` is the policy as a formula, or
+        None if it has no such form. Formulas and `BestFit` use a fast path in `capacity.kernel`.
         """
         columns, shape = self.columns, ranking.shape
         has_kernel = score is not None or type(policy) is BestFit
@@ -298,7 +299,7 @@ class ClusterScores:
     def compute_cluster_fit(
         self, requests: Resources, constraints: Constraints, cluster: str
     ) -> ClusterFit:
-        """Return how many such pods fit in a cluster after this cycle's bookings, and where."""
+        """Return how many more pods with these requests fit in a cluster, and the best node."""
         return self.compute_shape_fit(self.get_shape_capacity(requests, constraints), cluster)
 
     def compute_shape_fit(self, shape: PodShapeCapacity, cluster: str) -> ClusterFit:
@@ -317,7 +318,7 @@ class ClusterScores:
     def select_suitable_nodes(
         self, shape: PodShapeCapacity, cluster: str, names: Iterable[str]
     ) -> list[str]:
-        """Return those of the named nodes on which a pod would fit if they were empty."""
+        """Return the nodes in `names` on which a pod would fit if they were empty."""
         nodes, number = self._inventory.nodes.get(cluster, {}), self.columns.numbers.get(cluster)
         existing = [name for name in names if name in nodes]
         if number is None or not existing:

@@ -56,7 +56,7 @@ class PodShapeCapacity:
     Attributes:
         requests: The resource requests of the shape.
         eligible: The nodes that pass the filters of the shape.
-        rooms: The replicas in each cluster, before overcommitted bookings are subtracted.
+        rooms: The number of pods that fit in each cluster, before correcting for overcommitment.
     """
 
     def __init__(
@@ -74,13 +74,13 @@ class PodShapeCapacity:
         self._accelerator = next((i for i, name in enumerate(names) if is_accelerator(name)), 0)
         self._tightest_keys = np.full(len(columns.clusters), STALE, np.int64)
         self._layout = np.full(len(columns.clusters), -1)
-        # This caches the result of `_find_large_enough_nodes` with the version of the nodes. A
-        # cluster is cached only if the result is the same for all of its nodes, because one flag
-        # for each node would need too much memory.
+        # For each cluster, the version of its nodes and the resource for which they are too small,
+        # or "" if they are large enough. A cluster in which only some eligible nodes are large
+        # enough is not cached, because one flag for each node would need too much memory.
         self._uniform_sizes: dict[int, tuple[int, str]] = {}
-        # For each cluster, the version of its nodes and the result of `count_when_empty`.
+        # For each cluster, the version of its nodes and how many pods fit if they are empty.
         self._empty_fits: dict[int, tuple[int, int]] = {}
-        # The last result of `list_verdicts`, with the version of the capacity.
+        # The version of the capacity, and each cluster's cached verdict for that version.
         self._verdicts: tuple[object, list[Verdict | None]] = None, []
         self._changes: Column | None = None
         self._end = 0
@@ -118,7 +118,7 @@ class PodShapeCapacity:
 
     @property
     def replicas(self) -> Column:
-        """The number of pods that fit in each cluster, minus `overcommitted_replicas`."""
+        """The number of pods that fit in each cluster, corrected for overcommitted nodes."""
         return subtract_overcommitment(self.rooms, self.overcommitted_replicas)
 
     @property
@@ -140,8 +140,8 @@ class PodShapeCapacity:
 
         The counts are first updated for the pending changes to the nodes' free capacity.
 
-        `allowed_clusters` has one flag per cluster. `update` must have counted all flagged
-        clusters.
+        `allowed_clusters` has one flag per cluster. The caller must first pass all allowed clusters
+        to `update`.
         """
         begin, self._end = self._end, self._columns.end
         return self._counter.choose_cluster_and_node(
@@ -156,7 +156,7 @@ class PodShapeCapacity:
         )
 
     def list_free_accelerators(self, replicas: Column) -> Column:
-        """Return each cluster's fewest free accelerators on a node where the pod fits."""
+        """Return the number of free accelerators on each cluster's best-fit node for the pod."""
         return self._counter.list_free_accelerators(replicas)
 
     def get_eligible_flags(self, cluster: int) -> PassFlags:
@@ -167,9 +167,10 @@ class PodShapeCapacity:
     def find_best_node(self, cluster: int) -> str:
         """Return the name of the node to book in a cluster where the pod fits.
 
-        This is the node with the most replicas, and ties go to the first name. The default strategy
-        of kube-scheduler (LeastAllocated) tends to choose the same node. Prospective nodes are
-        packed instead, so the fullest one is chosen. A pod that `is_packed` gets the tightest node.
+        This is the node on which the most pods fit, and ties go to the first name. The default
+        strategy of kube-scheduler (LeastAllocated) tends to choose the same node. Prospective nodes
+        are packed instead, so the fullest one is chosen. If accelerator packing applies, the pod
+        gets the node with the fewest free accelerators.
         """
         rows = self._columns.rows[cluster]
         if self._columns.packs:
@@ -210,18 +211,19 @@ class PodShapeCapacity:
         return self._verdicts[1]
 
     def _list_shortages(self, allowed: PassFlags) -> dict[int, Insufficient]:
-        """Return the verdict of each cluster that has suitable nodes but no room, in one pass."""
+        """Return the lacking resource of each cluster whose nodes are large enough but full."""
         columns, names = self._columns, [name for name, _ in self._requested]
         keys = self._counter.compute_node_sort_keys(slice(0, len(columns.nodes)))
         is_lacking = (keys < 0) & self.find_suitable_rows(allowed)
         cells = (columns.place * len(names) - 1 - keys)[is_lacking]
         counts = np.bincount(cells, minlength=len(self.rooms) * len(names)).reshape(-1, len(names))
-        # Ties go to the first name.
+        # If several resources are lacking on equally many nodes, report the first by name.
         order = sorted(range(len(names)), key=names.__getitem__)
         verdicts = [Insufficient(resource=names[index]) for index in order]
         most_common = counts[:, order].argmax(1).tolist()
         full = np.flatnonzero(counts.any(1) & (self.replicas <= 0)).tolist()
-        # Kubernetes rejects a request named `pods`, but the log can contain one.
+        # Kubernetes rejects a request named `pods`, but the log can contain one. That resource
+        # would be listed twice here, so let the caller compute each verdict separately.
         return {} if PODS in self.requests else {each: verdicts[most_common[each]] for each in full}
 
     def is_lacking_on_most_nodes(self, cluster: int, resource: str) -> bool:
@@ -345,8 +347,9 @@ class PodShapeCapacity:
         """Find the eligible nodes of a cluster on which the pod would fit if they were empty.
 
         Returns:
-            A flag for each row, or one flag for all eligible nodes. If all of them are too small,
-            the second value names the resource that they lack.
+            A pair. The first item says whether each node is large enough, and is a single bool if
+            the answer is the same for all eligible nodes. The second item names the lacking
+            resource if all eligible nodes are too small, and is "" otherwise.
         """
         version = self._columns.node_reports[cluster]
         cached = self._uniform_sizes.get(cluster)
@@ -364,7 +367,7 @@ class PodShapeCapacity:
         return not unmet, unmet
 
     def _count_on_empty_nodes(self, cluster: int) -> Matrix:
-        """Return how many pods each resource of an empty node allows, by resource and row."""
+        """Return how many pods would fit on each empty node, separately for each resource."""
         columns = self._columns
         resources = columns.get_resource_indexes(name for name, _ in self._requested)
         amounts = np.array([min(amount, MAX_AMOUNT) for _, amount in self._requested], np.int64)
@@ -377,7 +380,10 @@ class PodShapeCapacity:
         return min((-nodes, not is_accelerator(name), name) for (name, _), nodes in too_small)[2]
 
     def _count_overcommitted(self, cluster: int) -> tuple[int, str]:
-        """Return how many fewer pods fit because of overcommitted nodes, and the main resource."""
+        """Return how many fewer pods fit in a cluster because of its overcommitted nodes.
+
+        The second result is the resource that displaces the most pods.
+        """
         requested = dict(self._requested)
         pods, most = 0, (0, "")
         for debt in self._columns.overcommitments.get(cluster, ()):

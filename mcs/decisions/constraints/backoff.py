@@ -19,7 +19,7 @@ from mcs.projections.membership import ClusterMember
 
 
 class BackoffConstraint(Constraint):
-    """The rule that a cluster gets no pod while it is backed off for that pod or its namespace."""
+    """The rule that a pod avoids a cluster during a back-off for the pod or for its namespace."""
 
     def find_exclusion(self, pods: EquivalenceClass, target: ClusterMember) -> Excluded | None:
         """Exclude a target during a back-off."""
@@ -73,8 +73,8 @@ def _get_backoff_reasons(fleet: FleetView, source: str, namespace: str) -> dict[
 def list_search_stages(pods: EquivalenceClass) -> Iterator[EquivalenceClass]:
     """Yield variants of an equivalence class that are allowed in more and more clusters.
 
-    The first variant excludes every cluster that has failed. The last one is `pods` itself. Place
-    the pod as the first variant that fits.
+    The first variant excludes every cluster that has failed. The last one is `pods` itself. The
+    caller should use the first variant that fits.
     """
     tried = pods.key.tried
     for allowed in range(len(tried)):

@@ -29,7 +29,7 @@ class ClusterStatusConstraint(Constraint):
         return None
 
     def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
-        """Return the source, because each source can cordon its own virtual nodes."""
+        """Use the source as the cache key, because each source can cordon its own virtual nodes."""
         return pods.source
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:

@@ -44,20 +44,21 @@ class ConsentConstraint(Constraint):
         return pods.source, pods.namespace, pods.needs, pods.uses_target_identity
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
-        """Return the hint that covers whether a cluster runs a relay."""
+        """Return the cluster status hint, which changes when a cluster gains or loses its relay."""
         return (CLUSTER_STATUS,)
 
 
 def get_source_access(
     objects: ReferencedObjects, pods: EquivalenceKey | Proxy, target: ClusterMember
 ) -> SourceAccess:
-    """Return what the source of these pods lets them use if they run in `target`."""
+    """Return whether the pods may use their source's Services and ServiceAccount from `target`."""
     if target.name == pods.source:
         return NO_ACCESS
     namespace = objects.get_consent(pods.source, pods.namespace)
     account = objects.get_consent(pods.source, f"{pods.namespace}/{find_account_name(pods.needs)}")
-    # The label of a single Service applies to pods in all namespaces, and most of them do not need
-    # that Service. The label must therefore not keep them out of a target that has no relay.
+    # A label that opens a single Service applies to pods in all namespaces, and most pods do not
+    # need that Service. Ignore such labels if the target has no relay, because they would keep all
+    # pods out of that target.
     single = objects.get_consent(pods.source, SINGLE_SERVICES) if target.heartbeat.relay else None
     return SourceAccess(
         services=includes_target(namespace.services, target.name)

@@ -69,14 +69,14 @@ class Hint(NamedTuple):
 
 
 EVERY_CYCLE: Final = Hint(lambda _: object())
-"""The hint whose value differs in each cycle."""
+"""A hint that always counts as changed, so that the pods are retried in every cycle."""
 
 
 class PodBooking(NamedTuple):
-    """A pod that a cycle has placed or is trying out.
+    """A pod that a cycle has placed on a node, or has booked there tentatively.
 
     Attributes:
-        pods: The pod's class, adapted to the cluster.
+        pods: The pod's equivalence class, with the requests that it has in the cluster.
         node: The cluster and the node. The node is empty for a pod that waits in its source.
         is_joint: Whether the pod is booked together with the other members of its group.
     """
@@ -113,7 +113,7 @@ class Constraint:
         return None
 
     def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
-        """Return the properties of the pods on which `find_exclusion` depends.
+        """Return a cache key with the pod properties that determine which clusters are excluded.
 
         All classes with the same key share their cached exclusions.
         """
@@ -148,7 +148,7 @@ class Constraint:
         return None
 
     def book(self, booking: PodBooking) -> None:
-        """Count a pod for the rest of the cycle."""
+        """Record a booked pod, so that the rule takes it into account for the rest of the cycle."""
 
     def unbook(self, booking: PodBooking) -> None:
         """Stop counting a pod that was booked in this cycle, or that was placed earlier."""
@@ -166,6 +166,7 @@ class Constraint:
 
         This covers the clusters that `list_stages` or `count_allowed` excludes.
 
-        `verdicts` has the results so far. Some clusters may be missing from it.
+        `verdicts` holds the verdicts before this rule is applied. Some clusters may be missing from
+        it.
         """
         return {}

@@ -1,7 +1,7 @@
 """The reasons why a target refuses to create or use a namespace for a source.
 
-The scheduler and the target's executor use the same texts. The texts are stored in decisions, so
-they must not be reworded. The executor must not import numpy, so this module needs no `State`.
+The scheduler and the target's agent use the same texts. The texts are stored in decisions, so they
+must not be reworded. This module avoids importing `State`, which would load numpy into the agent.
 """
 
 from __future__ import annotations
@@ -10,7 +10,10 @@ from mcs.events.tenancy import ReportedSourceRule, is_reserved_name
 
 
 def check_new_namespace(rule: ReportedSourceRule, name: str, source: str, count: int) -> str:
-    """Return why a matching namespace is not created for a source that has `count`, or else ""."""
+    """Return why the target refuses to create the namespace `name` for a source, or else "".
+
+    `name` must match `rule`. `count` is the number of namespaces already created for the source.
+    """
     if is_reserved_name(name):
         return f"the name {name} is reserved, so mcs does not create this namespace"
     if count >= rule.max_namespaces:

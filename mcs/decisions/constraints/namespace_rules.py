@@ -34,7 +34,7 @@ class NamespaceRuleConstraint(Constraint):
         return result if isinstance(result, Excluded) else None
 
     def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
-        """Return the source, the namespace and the referenced objects."""
+        """Return a cache key of the source, the namespace and the referenced objects."""
         return pods.source, pods.namespace, pods.needs
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:

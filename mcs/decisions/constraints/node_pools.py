@@ -1,6 +1,7 @@
 """Keeps a pod off the node pools that will not scale up for it.
 
-Such a pool ignores the pod's priority, is closed to the pod's source, or is backed off.
+A pool does not scale up if the pod's priority is too low, if the TenancyPolicy closes the pool to
+the pod's source, or if the pool is backed off.
 """
 
 from __future__ import annotations
@@ -38,11 +39,11 @@ class NodePoolConstraint(Constraint):
         return bool(self._pools)
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
-        """Return no hints, because a change of a pool is a change of the capacity."""
+        """Return no hints, because pool changes are already tracked as capacity changes."""
         return ()
 
     def restrict_new_nodes(self, pods: EquivalenceClass) -> Sequence[Requirement]:
-        """Avoid the pools that ignore the priority of the pods, or are closed to their source."""
+        """Exclude the pools that require a higher priority, or are closed to the pods' source."""
         key = source, class_name = pods.key.source, get_priority_class_name(pods.key.needs)
         if key not in self._requirements:
             avoided = {

@@ -1,8 +1,8 @@
 """The filter that requires a target to have the objects that a pod refers to.
 
-Namespaces, ServiceAccounts and classes are equivalent in all clusters that have them under the same
-name. Any other object that mcs does not copy, such as a PersistentVolumeClaim, keeps the pod in its
-source cluster.
+Namespaces, ServiceAccounts and cluster-wide classes, such as PriorityClasses, are equivalent in all
+clusters that have them under the same name. Any other object that mcs does not copy, such as a
+PersistentVolumeClaim, keeps the pod in its source cluster.
 
 A target's namespaces, ServiceAccounts and claims are open to its own pods, and to pods from the
 clusters that their labels name. A target can also close a PriorityClass to other clusters.
@@ -137,8 +137,8 @@ def _check_reference(
     *,
     is_local: bool,
 ) -> Exclusion | None:
-    # The Role for workflow results is needed only remotely. A local pod writes its results
-    # directly.
+    # Only a remote pod needs the Role that allows writing workflow results in the target. A local
+    # pod writes its results directly to its source cluster.
     if needed.kind == ROLES.name:
         role = objects.get(target, needed.kind, needed.name, pods.namespace)
         return Exclusion.NO_RESULTS if role is None and not is_local else None

@@ -73,8 +73,8 @@ def _apply_class(
 ) -> tuple[Resources, Constraints]:
     own = {name: amount - constraints.overhead.get(name, 0) for name, amount in requests.items()}
     total = add({name: amount for name, amount in own.items() if amount > 0}, reported.overhead)
-    # Admission rejects a pod whose selector contradicts the class. An affinity without terms
-    # excludes every node of such a cluster.
+    # Kubernetes rejects a pod whose node selector contradicts its RuntimeClass. To keep the pod out
+    # of such a cluster, give it a node affinity without terms, which matches no node.
     conflicts = any(
         constraints.selector.get(key, each) != each for key, each in reported.selector.items()
     )

@@ -38,7 +38,7 @@ class SourceLimits(Constraint):
         super().__init__(fleet)
         version = self.state.objects.changes.get(""), self.state.schema
         self._limits = fleet.scores.get_cache(_LimitCache, version)
-        # The use by each source in each target, if this cycle has changed that use.
+        # The resource usage by source and target, only for the pairs that this cycle has changed.
         self._used: dict[tuple[str, str], Counter[str]] = {}
         self._reserved: dict[str, list[dict[str, Counter[str]]]] = {}
         # The unused part of the limits in each cluster, by source and resource. The value -1
@@ -64,7 +64,7 @@ class SourceLimits(Constraint):
         return [watch_limit(pods.key.source, self.fleet.clusters[number]) for number in full]
 
     def list_booking_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
-        """Return no hints, because a placement never frees a part of a limit for other pods."""
+        """Return no hints, because a placement can only bring a source closer to its limits."""
         return ()
 
     def get_limits(self, source: str) -> dict[str, Resources]:
@@ -191,7 +191,7 @@ class SourceLimits(Constraint):
 
 
 def watch_limit(source: str, target: str) -> Hint:
-    """Return the hint that changes when a source frees a part of its limits in a target."""
+    """Return the hint that changes when a pod of `source` stops using capacity in `target`."""
     return Hint(_count_releases, (source, target))
 
 
@@ -200,7 +200,10 @@ def _count_releases(fleet: FleetView, source: str, target: str) -> int:
 
 
 def sum_gang_requests(fleet: FleetView, proxy: Proxy, target: str) -> Counter[str]:
-    """Return the requests and the number of the pods that must be placed together with a pod."""
+    """Return the total requests and pod count of the gang members that must be placed together.
+
+    For a pod that can be placed alone, the result covers only that pod.
+    """
     state, together = fleet.state, [proxy]
     if proxy.group is not None:
         members = state.backlog.queue.groups[proxy.group_key]

@@ -51,14 +51,14 @@ from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey, Verdic
 from mcs.projections.replicas import ReplicaSetKey
 
 MAX_VARIANTS: Final = 32
-"""The most combinations of scopes that are tried for one pod before the widest combination."""
+"""The maximum number of domain selections to try for a pod before using the least strict one."""
 
 
 _MAX_CACHED_DOMAINS: Final = 1000
 
 
 class Scope(NamedTuple):
-    """The places in which one rule lets a pod run.
+    """The clusters and domains in which one topology rule lets a pod run.
 
     Attributes:
         clusters: The allowed clusters.
@@ -90,7 +90,7 @@ class TopologyConstraint(Constraint):
         self._applied: dict[object, list[_AppliedRule]] = {}
         self._counts: dict[ReplicaSetKey, list[ReplicaCounts]] = defaultdict(list)
         self._replicas: dict[ReplicaSetKey, list[Replica]] = {}
-        # Other caches use an equivalence class by identity, so equal variants share one object.
+        # Equal variants must share one object, because other caches compare classes by identity.
         self._variants: dict[object, EquivalenceClass] = {}
 
     def applies_to(self, pods: EquivalenceClass) -> bool:
@@ -98,11 +98,11 @@ class TopologyConstraint(Constraint):
         return bool(pods.constraints.topology)
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
-        """Return the hints for the domains, and for the other replicas."""
+        """Return hints that track node labels, and changes to the workload's other replicas."""
         return NODE_PROPERTIES, *self.list_booking_hints(pods)
 
     def list_booking_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
-        """Return the hints for the other replicas, because a placement can lower their skew."""
+        """Return hints that track the workload's replicas, since a placement can lower the skew."""
         return [Hint(_count_changes, (rule.selector,)) for rule in pods.constraints.topology]
 
     def list_stages(self, pods: EquivalenceClass) -> Iterator[EquivalenceClass]:
@@ -126,7 +126,7 @@ class TopologyConstraint(Constraint):
             yield f"{kind} over {rule.key}"
 
     def book(self, booking: PodBooking) -> None:
-        """Count a pod as a replica."""
+        """Add a booked pod to the replica counts of its topology domains."""
         for key in self._list_keys(booking):
             replica = _pop_replica(self._unbooked[key], booking.node) or Replica(*booking.node)
             self._list_replicas(key).append(replica)
@@ -134,7 +134,7 @@ class TopologyConstraint(Constraint):
                 counts.add(replica)
 
     def unbook(self, booking: PodBooking) -> None:
-        """Stop counting a pod as a replica."""
+        """Remove a pod from the replica counts of its topology domains."""
         for key in self._list_keys(booking):
             if replica := _pop_replica(self._list_replicas(key), booking.node):
                 self._unbooked[key].append(replica)
@@ -169,7 +169,10 @@ class TopologyConstraint(Constraint):
         return result
 
     def _apply_rules(self, pods: EquivalenceClass) -> Sequence[_AppliedRule]:
-        """Return the rules of an equivalence class. The last rule is the first to be widened."""
+        """Return the topology rules of a class, each with its domains and replica counts.
+
+        If the pod does not fit, the last rule in the list is relaxed first.
+        """
         key, rules = pods.key, pods.constraints.topology
         if not rules or key.problem or (key.group and not self._is_group_inferred(key)):
             return ()
@@ -230,7 +233,7 @@ class TopologyConstraint(Constraint):
     def _build_preferences(
         self, pods: EquivalenceClass, applied: Sequence[_AppliedRule]
     ) -> tuple[Preference, ...]:
-        """Return a preference for the emptiest domains with room, for each preferred rule."""
+        """Convert each preferred rule to a node affinity for the emptiest domains with room."""
         preferred = [each for each in applied if each.rule.weight and each.counts.by_domain]
         with_room = self.fleet.score_clusters(pods) if preferred else {}
         preferences = []
@@ -275,7 +278,8 @@ def _pop_replica(replicas: list[Replica], node: NodeChoice) -> Replica | None:
 def _rank_rule(applied: _AppliedRule) -> float:
     """Return a sort key that puts regions before zones, and pod affinity last.
 
-    Trying the source first is only a guess, which must not weaken a spread constraint.
+    The last rule is relaxed first. Pod affinity prefers the source cluster only as a heuristic, so
+    that preference must be given up before any spread constraint is relaxed.
     """
     if applied.rule.kind == "affinity":
         return math.inf
@@ -290,7 +294,10 @@ def _remove_rules(constraints: Constraints) -> Constraints:
 def _list_scopes(
     applied: _AppliedRule, pods: EquivalenceKey, allowed: frozenset[str]
 ) -> list[Scope]:
-    """Return at least one scope for a required rule, from the narrowest to the widest."""
+    """Return the sets of clusters and domains to try for a required rule, strictest first.
+
+    The list is never empty.
+    """
     match applied.rule.kind:
         case "spread":
             return _list_spread_scopes(applied, allowed)
@@ -342,7 +349,7 @@ def _build_anti_affinity_scope(applied: _AppliedRule, allowed: frozenset[str]) -
 
 
 def _find_overlapping_clusters(applied: _AppliedRule) -> set[str]:
-    """Return the clusters in which a new replica might meet a replica of another cluster."""
+    """Return the clusters where a new replica might share a domain with a replica elsewhere."""
     overlaps = applied.domains.overlaps
     return set().union(*(overlaps.get(cluster, ()) for cluster in applied.counts.clusters))
 
@@ -358,7 +365,10 @@ def _find_clusters_to_join(counts: ReplicaCounts, pods: EquivalenceKey) -> set[s
 
 
 def _conflicts_with_remote_replica(applied: _AppliedRule, pods: EquivalenceKey) -> bool:
-    """Return whether the source would certainly break a rule, since it cannot see remote pods."""
+    """Return whether running the pod in its source would violate a rule due to a remote replica.
+
+    The source's kube-scheduler cannot detect this violation, because it does not see remote pods.
+    """
     rule, domains, counts = applied
     if rule.kind == "affinity":
         clusters = _find_clusters_to_join(counts, pods)

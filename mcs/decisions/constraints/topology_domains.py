@@ -17,9 +17,9 @@ from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
 MAX_DOMAINS_PER_CLUSTER: Final = 32
-"""The number of domains in one cluster above which a key is left to kube-scheduler.
+"""The maximum number of values that a topology key may have in one cluster for mcs to apply it.
 
-Such a key describes racks or single nodes, and does not separate clusters.
+A key with more values describes racks or single nodes, so mcs leaves it to kube-scheduler.
 """
 
 
@@ -105,8 +105,8 @@ class ReplicaCounts:
         self._source, self._rule, self._domains = source, rule, domains
 
     def add(self, replica: Replica) -> None:
-        """Count a replica."""
-        # As in Kubernetes, a terminating pod still repels other pods, but is not part of a skew.
+        """Add a replica to the counts of its cluster and its topology domain."""
+        # As in Kubernetes, a terminating pod counts for anti-affinity, but not for spreading.
         if replica.deleting and self._rule.kind != "anti-affinity":
             return
         self.clusters.add(replica.cluster)
@@ -136,7 +136,10 @@ def _list_values(node: NodeState, key: str) -> Iterator[str]:
 
 
 def _find_overlaps(by_cluster: dict[str, frozenset[str]]) -> dict[str, set[str]]:
-    """Return the value of `DomainMap.overlaps`, given the domains of each cluster."""
+    """Return for each cluster the other clusters that share a topology domain with it.
+
+    A pair of clusters counts only if at least one of the two has several domains.
+    """
     by_domain: dict[str, set[str]] = defaultdict(set)
     for cluster, domains in by_cluster.items():
         for domain in domains:

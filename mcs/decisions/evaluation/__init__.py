@@ -1,1 +1,1 @@
-"""Applies the constraints to the capacity of the clusters, for every path of the scheduler."""
+"""Combines constraints and free capacity to determine where a pod can run."""

@@ -1,4 +1,4 @@
-"""Collects and caches the exclusions of clusters that the constraints find."""
+"""Determines which clusters the constraints exclude for a pod, and caches the result."""
 
 from __future__ import annotations
 
@@ -34,14 +34,17 @@ class FilterResult(NamedTuple):
 
 
 class _CachedResult(msgspec.Struct):
-    """A result of an earlier cycle, and the token of the last cycle that checked its hints."""
+    """A cached filter result. `checked_by` identifies the last cycle that validated the result."""
 
     result: FilterResult
     checked_by: object = None
 
 
 class _FilterCache(dict[object, _CachedResult]):
-    """The results by the exclusion keys of the pods, and also by the keys of their classes."""
+    """The cached filter results, which classes with the same exclusion keys share.
+
+    For a faster lookup, a result is also stored under the key of each class that uses it.
+    """
 
 
 class ClusterFilter:

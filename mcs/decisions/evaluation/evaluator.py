@@ -53,7 +53,8 @@ class _ClassRules(msgspec.Struct, gc=False):
     Attributes:
         clusters: The result of the constraints that exclude whole clusters.
         constraints: The other constraints that have an effect on the class.
-        adapted: The variant for each cluster. This is empty if no cluster changes the pods.
+        adapted: The class with the requests and node constraints that it has in each cluster. This
+            is empty if no cluster changes them.
     """
 
     clusters: FilterResult
@@ -62,7 +63,7 @@ class _ClassRules(msgspec.Struct, gc=False):
 
 
 class _RulesByClass(dict[EquivalenceClass, _ClassRules]):
-    """The rules of each class, which are collected on first use."""
+    """The constraints that apply to each equivalence class, collected on first use."""
 
     def __init__(self, evaluator: Evaluator) -> None:
         self._evaluator = evaluator
@@ -165,7 +166,7 @@ class Evaluator:
         return stages
 
     def list_stage_rules(self, pods: EquivalenceClass) -> list[str]:
-        """Return the names of the rules that restrict the pods in `Constraint.list_stages`."""
+        """Name the rules, such as topology spread, that decide which clusters are tried first."""
         constraints = self._rules[pods].constraints
         return [name for each in constraints for name in each.list_stage_rules(pods)]
 
@@ -200,7 +201,7 @@ class Evaluator:
         return flags
 
     def list_hints(self, pods: EquivalenceClass) -> set[Hint]:
-        """Return the hints of all constraints for pods that have just been refused."""
+        """Return the parts of the state whose change could let these unschedulable pods fit."""
         rules = self._rules[pods]
         hints = set(rules.clusters.hints)
         for variant, _ in self.list_variants(pods):
@@ -208,7 +209,7 @@ class Evaluator:
         return hints
 
     def list_booking_hints(self, pods: EquivalenceClass) -> list[Hint]:
-        """Return the hints of the refused pods that may fit once one of these pods is placed."""
+        """Return the hints that count as changed when one of these pods is placed."""
         constraints = self._rules[pods].constraints
         return [hint for each in constraints for hint in each.list_booking_hints(pods)]
 
@@ -270,7 +271,7 @@ class Evaluator:
         return reduce(np.add, parts)
 
     def count_placeable(self, pods: EquivalenceClass) -> Column:
-        """Return how many more pods both the real nodes and the constraints admit, by cluster."""
+        """Return how many more pods fit on each cluster's existing nodes within the constraints."""
         counts = self.count_fitting(pods)
         if self._rules[pods].constraints:
             return np.minimum(counts, self.count_allowed(pods))
@@ -279,7 +280,7 @@ class Evaluator:
     def compute_class_fit(
         self, pods: EquivalenceClass, cluster: str, *, grows: bool = False
     ) -> ClusterFit:
-        """Return how many more of these pods fit on a cluster's nodes, and where the next goes."""
+        """Return how many more of these pods fit on a cluster's nodes, and the best node."""
         shape = self.get_shape(self.adapt(pods, cluster), grows=grows)
         return self._get_chooser(grows=grows).scores.compute_shape_fit(shape, cluster)
 
@@ -298,7 +299,7 @@ class Evaluator:
     # -- Bookings --------------------------------------------------------------------------------
 
     def book(self, pods: EquivalenceClass, choice: NodeChoice, *, is_joint: bool = False) -> None:
-        """Book one pod on the chosen node, and in every constraint (see `PodBooking`)."""
+        """Book capacity for one pod on the chosen node, and record the pod in each constraint."""
         self.booking_count += 1
         rules = self._rules[pods]
         adapted = rules.adapted.get(choice.target, pods)
@@ -318,7 +319,7 @@ class Evaluator:
     def ignore_placed(
         self, placed: Sequence[tuple[EquivalenceClass, NodeChoice]]
     ) -> Iterator[None]:
-        """Keep the constraints from counting some placed pods, while those pods are moved."""
+        """Hide the pods in `placed` from the constraints while searching for their new cluster."""
         bookings = [
             (each, PodBooking(self.adapt(pods, choice.target), choice))
             for pods, choice in placed
@@ -335,7 +336,8 @@ class Evaluator:
     def get_verdicts(self, pods: EquivalenceClass) -> VerdictsByCluster:
         """Return each cluster's verdict on one of these pods."""
         clusters, adapted = self._rules[pods].clusters, self._rules[pods].adapted
-        # The flags also leave out a cluster that this cycle removes, which still gets a verdict.
+        # Do not use `clusters.flags` here. Those flags omit a cluster that this cycle removes, and
+        # such a cluster still needs a verdict.
         allowed = np.array([each is None for each in clusters.exclusions], np.bool_)
         by_variant = {
             variant: self.get_shape(variant).list_verdicts(allowed)
@@ -351,7 +353,7 @@ class Evaluator:
         return self.explain(pods, verdicts)
 
     def explain(self, pods: EquivalenceClass, verdicts: VerdictsByCluster) -> VerdictsByCluster:
-        """Return the verdicts about exclusions and free capacity, amended by the constraints."""
+        """Return `verdicts`, updated with each constraint's own reasons for rejecting a cluster."""
         verdicts = verdicts | self.filter.get_non_target_verdicts(pods.key)
         for each in self._rules[pods].constraints:
             verdicts |= each.explain(pods, verdicts)
@@ -376,7 +378,7 @@ class Evaluator:
         return self._get_chooser(grows=grows).scores.get_ranking(shape, adapted.key.source, flags)
 
     def collect_rules(self, pods: EquivalenceClass) -> _ClassRules:
-        """Find out which constraints apply to a class, and evaluate those that ignore bookings."""
+        """Return the constraints of a class, its allowed clusters, and its variant per cluster."""
         original = pods.original
         constraints = [each for each in self._constraints if each.applies_to(original)]
         adapted = self._adapt_to_clusters(pods, constraints) if constraints else {}
@@ -410,7 +412,7 @@ class _LazyFleet:
 def adapt_between_cycles(state: State, proxy: Proxy, cluster: str) -> EquivalenceClass:
     """Return a simulated pod's class with the requests and constraints that it has in `cluster`.
 
-    This function gives the same result as `Evaluator.adapt`, but is much faster.
+    Unlike `Evaluator.adapt`, this function usually avoids the cost of creating an evaluator.
     """
     pods = original = state.backlog.queue.compute_equivalence_class(proxy)
     fleet = cast("FleetView", _LazyFleet(state))
@@ -421,7 +423,7 @@ def adapt_between_cycles(state: State, proxy: Proxy, cluster: str) -> Equivalenc
 
 
 def _select_overriding(constraints: list[Constraint], methods: tuple[str, ...]) -> list[Constraint]:
-    """Return the constraints that implement any of the methods, so that the others cost nothing."""
+    """Return the constraints that override any of `methods`, so callers can skip the others."""
     return [*compress(constraints, _find_overriding(tuple(map(type, constraints)), methods))]
 
 

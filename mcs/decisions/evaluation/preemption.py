@@ -32,7 +32,7 @@ from mcs.projections.node_usage import Rows
 from mcs.quantities import PODS, Resources
 
 MAX_COMPARED_NODES: Final = 16
-"""The most nodes on which the exact victims are selected for one pod."""
+"""The maximum number of nodes whose exact preemption victims are computed for one pod."""
 
 _MAX_SHORTLISTED_NODES: Final = 1000
 _NO_VICTIM_PRIORITY: Final = -(1 << 40)
@@ -66,14 +66,14 @@ class PreemptionPlanner:
         self._evaluator = evaluator
         self._columns = evaluator.scores.columns
         self._victims: dict[NodeChoice, list[tuple[str, ...]]] = {}
-        # The best rows for each class and set of clusters, so that the further pods of a class do
-        # not have to read all nodes again.
+        # The most promising nodes for each class and set of clusters. Later pods of the class reuse
+        # this list instead of scanning all nodes again.
         self._shortlists: dict[tuple[EquivalenceClass, bytes], Rows] = {}
         self._options: dict[tuple[EquivalenceClass, int, bytes], PreemptionOption | None] = {}
 
     @property
     def is_search_limit_reached(self) -> bool:
-        """Whether no further search may start. Only the planner of older logs has such a limit."""
+        """Whether the cycle has used up its preemption searches, which only older schemas limit."""
         return False
 
     def may_preempt(self, pods: EquivalenceClass) -> bool:
@@ -137,7 +137,8 @@ class PreemptionPlanner:
 
     @cached_property
     def _node_count(self) -> int:
-        # The number of rows depends on the history of the cache, so `work` must not use it.
+        # Count nodes instead of array rows. The work estimate determines where a cycle ends, so it
+        # must be reproducible, and the number of rows depends on the history of the cache.
         return sum(map(len, self._state.inventory.nodes.values()))
 
     def _accept(self, option: PreemptionOption) -> None:
@@ -167,7 +168,7 @@ class PreemptionPlanner:
         return list(rows[:MAX_COMPARED_NODES].tolist())
 
     def _sort_by_estimated_cost(self, pods: EquivalenceClass, rows: Rows) -> Rows:
-        """Sort nodes by the priorities of their victims, and then by their likely number."""
+        """Sort nodes by the priorities of their victims, and then by the estimated victim count."""
         columns, usage = self._columns, self._get_usage(pods)
         indexes, required = self._get_required(pods)
         free = columns.free[indexes, rows]
@@ -213,7 +214,8 @@ class PreemptionPlanner:
             fits &= columns.free[index, span] + usage.amounts[index, span] >= amount
         rows: Rows = span.start + np.flatnonzero(fits)
         if len(rows) and evaluator.features.size_limits:
-            # If the victims' requests have overflowed, a booking could overflow into free room.
+            # Skip nodes where the sum of the victims' requests has overflowed int64. A booking on
+            # such a node could overflow too, and make the node appear to have free capacity.
             rows = rows[(usage.amounts[self._get_required(pods)[0], rows] >= 0).all(0)]
         return rows[clusters[columns.place[rows]]]
 
@@ -225,7 +227,7 @@ class PreemptionPlanner:
         return np.asarray(np.minimum((room // required).min(0), MAX_REPLICAS))
 
     def _get_required(self, pods: EquivalenceClass) -> tuple[Matrix, Matrix]:
-        """Return the indexes and the amounts of a pod's resources, each as a single column."""
+        """Return the indexes and the amounts of a pod's resources, each as a column vector."""
         required = add_pod_slot(pods.requests)
         indexes = np.array(self._columns.get_resource_indexes(required))
         return indexes[:, None], np.array([*required.values()], np.int64)[:, None]

@@ -6,7 +6,8 @@ does not honor a reservation in these cases:
 
 - The pod is ahead of the holder in the queue, because it is older or has a higher priority.
 - The pod is a member of the gang for which the reservation was made.
-- The pod's deadline ends before the holder's known start.
+- The pod's deadline ends before the time by which the holder is known to fit (see
+  `reservations.known_start`).
 """
 
 from __future__ import annotations
@@ -41,20 +42,20 @@ from mcs.projections.state import State
 from mcs.quantities import MAX_AMOUNT, PODS
 
 MAX_AVOIDED_NODES: Final = 64
-"""The most nodes that a placement lists in `avoids`, which keeps the event and the pod small."""
+"""The maximum number of reserved nodes that a delegate avoids, to keep its node affinity small."""
 
 MAX_NODE_NAME_LENGTH: Final = 253
 """The longest node name that Kubernetes allows. Decisions leave out nodes with longer names."""
 
 MAX_MARKED_PODS: Final = 1000
-"""The queue length above which a deferral no longer reports reservations in other clusters."""
+"""The queue length above which a pod's waiting reasons note only reservations in its source."""
 
 _MAX_TICK_S: Final = 60
 _TICKS_PER_WAIT: Final = 30
 
 
 def get_tick_s(state: State) -> int:
-    """Return the resolution of the clock that reservations use."""
+    """Return the length of a *tick*, the interval to which reservations round the time."""
     return min(max(state.policy.reserve_after_s // _TICKS_PER_WAIT, 1), _MAX_TICK_S)
 
 
@@ -68,7 +69,7 @@ def get_reservation_time_s(state: State) -> int:
 
 
 def list_booked_nodes(state: State, holder: Proxy) -> list[tuple[str, str]]:
-    """Return the nodes of a placed holder and its group, for the delegates that are not bound."""
+    """Return the nodes that are booked for a holder and its group, omitting pods already bound."""
     members = state.backlog.queue.groups.get(holder.group_key) if holder.group else None
     placements = map(state.ledger.get_live_placement, members.served if members else [holder.uid])
     charges = (state.inventory.placed.get(each.id) for each in placements if each is not None)
@@ -90,7 +91,7 @@ class HeldReservation(NamedTuple):
 
 
 class _Footprint(NamedTuple):
-    """The capacity that a reservation takes on those of its nodes that exist.
+    """The capacity that a reservation blocks, ignoring reserved nodes that no longer exist.
 
     Attributes:
         amounts: The reserved requests, by resource and entry of `rows`.
@@ -106,7 +107,7 @@ class _Footprint(NamedTuple):
 
 
 class _FootprintCache(dict[str, _Footprint]):
-    """The footprint of each holder, which is valid until a node changes."""
+    """The capacity that each reservation blocks, by holder UID, cached until a node changes."""
 
 
 def _build_footprint(columns: CapacityColumns, event: NodesReserved) -> _Footprint:
@@ -163,7 +164,7 @@ class ReservedCapacity:
         self._limits = limits
         self._on_change = on_change
         self._honored: list[_Footprint] = []
-        # The reservations in each cluster, with the value of `held` from which they stem.
+        # A copy of `held` for detecting changes, and the same reservations grouped by cluster.
         self._by_cluster: tuple[object, dict[str, list[HeldReservation]]] = None, {}
         self._avoided: dict[object, list[str]] = {}
         for uid, event in state.node_reservations.items():
@@ -188,7 +189,10 @@ class ReservedCapacity:
         return self._scores.get_cache(_FootprintCache, (columns.layouts, sum(columns.node_reports)))
 
     def honor_reservations_ahead_of(self, proxy: Proxy | None) -> None:
-        """Subtract exactly the reservations that a pod must honor, or none if `proxy` is None."""
+        """Make the capacity that is reserved for pods ahead of `proxy` count as used.
+
+        Each call undoes the previous call. If `proxy` is None, no reservation counts.
+        """
         if not (self.held or self.honored):
             return
         wanted = (
@@ -210,20 +214,21 @@ class ReservedCapacity:
         amounts = np.concatenate([each.amounts for each in self._honored], 1)
         columns = self._scores.columns
         columns.set_aside(rows, amounts)
-        # On a hugely overcommitted node, the subtraction can wrap around and so create room.
+        # On a hugely overcommitted node, the int64 subtraction can overflow and make the node
+        # appear free. Do not subtract the amounts that overflow.
         has_wrapped = columns.free[:, rows] > MAX_AMOUNT - amounts
         if self._state.features.size_limits and has_wrapped.any():
             columns.set_aside(rows, amounts * ~has_wrapped)
         self.is_unreserved[rows] = False
 
     def find_blocking(self, pods: EquivalenceClass, cluster: str) -> Iterator[NodesReserved]:
-        """Yield the honored reservations on the nodes of a cluster that would suit these pods."""
+        """Yield the reservations that keep these pods off otherwise suitable nodes of a cluster."""
         for each in self._honored:
             if cluster in each.names and self._select_suitable(pods, cluster, each.names[cluster]):
                 yield each.event
 
     def find_holder_in_source(self, proxy: Proxy, pods: EquivalenceClass) -> str:
-        """Return the UID of a holder that keeps a pod off a suitable node of its source, or ""."""
+        """Return the UID of a pod whose reservation blocks `proxy` in its source cluster, or ""."""
         if self._by_cluster[0] != self.held:
             self._by_cluster = dict(self.held), {}
             for held in self.held.values():
@@ -244,15 +249,16 @@ class ReservedCapacity:
     def mark_verdicts_for_log(
         self, proxy: Proxy, pods: EquivalenceClass, verdicts: VerdictsByCluster, waiting_count: int
     ) -> VerdictsByCluster:
-        """Set `reserved` like `mark_verdicts`, but only for the source if many pods wait.
+        """Return the verdicts to record, with `reserved` set where a reservation blocks the pods.
 
-        Each change of the flag costs an event for each waiting class. The flag for the source keeps
-        the source's own scheduler from binding the pod. For other clusters, it only informs users.
+        If many pods wait, the flag is newly set only for the source, because each change costs an
+        event for each waiting class. The flag for the source keeps the source's own scheduler from
+        binding the pod. For other clusters, it only informs users.
 
         Args:
             proxy: The first pod that gets these verdicts.
             pods: The equivalence class of that pod.
-            verdicts: The verdicts without marks.
+            verdicts: The verdicts before `reserved` is set.
             waiting_count: The number of pods that wait in the federation.
         """
         recorded = self._state.backlog.get_recorded_verdicts(proxy)

@@ -1,4 +1,4 @@
-"""Finds the clusters that are too small for a pod that a kubelet has rejected for good.
+"""Finds the clusters that are too small for a pod that a kubelet has permanently rejected.
 
 An ordinary pod fails as soon as a kubelet rejects it. An elected pod first tries the other
 clusters, whose kubelets may be configured differently. The scheduler's verdicts show which clusters
@@ -25,7 +25,7 @@ def exclude_too_small_clusters(
 ) -> VerdictsByCluster:
     """Return a pod's verdicts, with clusters whose nodes are all too small marked as excluded.
 
-    The distinction needs a look at every node, so it is made only after a permanent rejection.
+    This check reads every node, so it runs only after a kubelet has permanently rejected the pod.
     """
     if not any(
         backoff.is_permanent and not (cluster == proxy.source and proxy.can_run_locally)

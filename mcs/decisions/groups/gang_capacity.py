@@ -16,13 +16,13 @@ class GroupCapacity(GangCapacity[EquivalenceClass], Protocol):
     """A `GangCapacity` that can also count the fitting pods of all clusters in one call."""
 
     def count_at_most(self, shape: EquivalenceClass) -> Column:
-        """Return an upper bound of `count_replicas` for each allowed cluster."""
+        """Return an upper bound on the number of these pods that fit in each allowed cluster."""
 
 
 class FreeGangCapacity:
     """The capacity that a pod group can book without preempting other pods.
 
-    Real nodes come first. If `grows` is true, prospective nodes are used as well.
+    Existing nodes are used first. If `grows` is true, prospective nodes are used as well.
 
     Members with the same `Group.conflict` get different real nodes. They may share a prospective
     node, because a pool without a limit offers only one such node at a time. The autoscaler then
@@ -31,7 +31,7 @@ class FreeGangCapacity:
     Args:
         evaluator: The evaluator that holds the bookings.
         grows: Whether clusters may scale up.
-        taken: The conflict and the node of each member that is already placed.
+        taken: The `Group.conflict` value and the node of each member that is already placed.
     """
 
     def __init__(
@@ -46,7 +46,7 @@ class FreeGangCapacity:
         self._taken = set(taken)
 
     def count_at_most(self, shape: EquivalenceClass) -> Column:
-        """Return how many more pods fit in each allowed cluster if no members conflict."""
+        """Return how many more pods fit in each allowed cluster if members may share nodes."""
         counts = self._evaluator.count_fitting(shape)
         return counts + self._evaluator.count_fitting(shape, grows=True) if self._grows else counts
 
@@ -89,7 +89,7 @@ class FreeGangCapacity:
         self._evaluator.unbook(shape, NodeChoice(cluster, node), is_joint=True)
 
     def _list_unshared_nodes(self, shape: EquivalenceClass, cluster: str) -> list[str]:
-        """Return the real nodes with room for a pod that no conflicting member has taken."""
+        """Return the existing nodes where a pod fits, except those used by a conflicting member."""
         shape = self._evaluator.adapt(shape, cluster)
         nodes = self._evaluator.scores.list_nodes_with_room(
             shape.requests, shape.constraints, cluster

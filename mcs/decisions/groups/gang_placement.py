@@ -4,10 +4,10 @@ Capacity is booked for one member after another. If a member does not fit, all b
 undone. The members go to a single cluster, unless the group may spread. In that case the policy
 chooses a cluster for each member.
 
-Members with the fewest options go first. For identical pods, this finds a placement whenever one
-exists. For mixed pods it is a heuristic, because bin packing is NP-hard. If it fails, a second
-attempt begins with the kind of member that has the fewest options per member. A launcher then no
-longer takes the room of workers that need all of their options.
+The members are sorted by how many pods of their shape would fit, lowest count first. For identical
+pods, this finds a placement whenever one exists. For mixed pods it is a heuristic, because bin
+packing is NP-hard. If it fails, a second attempt divides each count by the number of members with
+that shape. This order keeps a single launcher from taking a node that its many workers need.
 """
 
 from __future__ import annotations
@@ -55,7 +55,8 @@ class GangMember(msgspec.Struct, Generic[S], frozen=True):
     Attributes:
         shape: The properties that determine where the member fits.
         clusters: The sorted names of the clusters where it may run.
-        has_exact_count: Whether each such pod lowers `GangCapacity.count_replicas` by exactly one.
+        has_exact_count: Whether booking one such pod lowers the number that still fit by exactly
+            one, so that no recount is needed.
     """
 
     shape: S
@@ -97,8 +98,9 @@ def place_gang(
 ) -> tuple[MemberPlacement, ...] | None:
     """Book a node for each member, and return the nodes in the order of the members.
 
-    If the members do not all fit, nothing is booked and the result is None. The decisions in
-    older logs were made without `tries_second_order`.
+    If the members do not all fit, nothing is booked and the result is None. `tries_second_order`
+    allows a second attempt with the members in another order. It is false when replaying older
+    logs.
     """
     if not members:
         return ()

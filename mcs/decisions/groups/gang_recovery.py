@@ -48,7 +48,7 @@ class StartingGang(NamedTuple):
     """A gang that the scheduler has placed, and of which a member has trouble starting.
 
     Attributes:
-        members: All members of the run.
+        members: All members of this run of the gang (see `projections.group_runs`).
         start: The decision that placed the gang.
         active: The placements of the members that run or are about to run.
         founders: The newest placement of each member that `start` has placed.
@@ -142,7 +142,7 @@ def _is_reachable(state: State, cluster: str) -> bool:
 
 
 def _cancel_evictions(gang: StartingGang) -> list[PlacementWithdrawn]:
-    """Keep the members whose eviction was delayed until the rest of the gang has started."""
+    """Cancel the pending evictions of a gang that has started completely in the meantime."""
     kept = GangFailure(problem="its gang has started after all")
     return [_withdraw(each, kept) for each in gang.active if each.is_due_for_eviction]
 
@@ -160,15 +160,16 @@ def _end_incomplete_start(gang: StartingGang) -> list[PlacementWithdrawn]:
 def _end_partial_start(
     state: State, evaluator: Evaluator, gang: StartingGang
 ) -> list[PlacementWithdrawn]:
-    """Withdraw and evict a gang of which some members run, once another member is overdue."""
+    """Withdraw or evict the members of a partly started gang if one takes too long to start."""
     # If the evictions were already decided, a PodDisruptionBudget may be delaying them. The other
     # members may then keep trying to start.
     if all(each.is_due_for_eviction for each in gang.active if each.started):
         return []
     policy = state.policy
     longest_s = max(policy.grow_within_s, policy.stuck_after_s)
-    # A partial start would have been ended long ago. Additional pods must have completed this gang,
-    # and have since been deleted.
+    # If a member is long overdue and no failure was recorded, leave the gang running. A partly
+    # started gang would have been withdrawn by now, so this gang must have reached its size with
+    # additional pods that were deleted later.
     long_overdue = _find_overdue(state, gang, longest_s, factor=2)
     if long_overdue is not None and not any(each.gang_failure for each in gang.founders):
         return []
@@ -191,7 +192,7 @@ def _end_partial_start(
 def _find_overdue(
     state: State, gang: StartingGang, timeout_s: int, *, factor: int = 1
 ) -> Placement | None:
-    """Return a founder that has been unable to start for `factor` times its timeout, if any."""
+    """Return an original member that has failed to start within `factor` times its timeout."""
     for placement in gang.blocked:
         since_ms, limit_s = gang.start.at_ms, timeout_s
         if placement.is_delegate_stuck:
@@ -213,7 +214,7 @@ def _can_restart_elsewhere(
 ) -> bool:
     """Book capacity for a gang in an untried cluster, and return whether the gang fits."""
     declared = gang.members.declared
-    # Nothing would replace an evicted bare pod.
+    # Every started member needs an owner, because no controller recreates an evicted bare pod.
     if gang.members.may_span_clusters or not all(
         declared[each.uid].owner for each in gang.active if each.started
     ):
@@ -230,7 +231,8 @@ def _list_restarted_classes(
     """Yield the equivalence class that each member or its replacement would have."""
     for placement in placements:
         pods = state.backlog.queue.compute_equivalence_class(state.backlog.proxies[placement.uid])
-        # A proxy can be pinned just because it is bound, which does not apply to its replacement.
+        # A started member can be pinned to its cluster only because its proxy is already bound.
+        # Remove the pin, because the replacement pod will not be bound yet.
         key = msgspec.structs.replace(pods.key, pin="") if placement.started else pods.key
         yield EquivalenceClass(key, pods.requests, pods.constraints)
 

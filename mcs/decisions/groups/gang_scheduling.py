@@ -1,9 +1,9 @@
 """Decides whether a pod group is complete, whether it fits, and where its members go.
 
-A cycle evaluates each run of a group once, when its first waiting member reaches the head of the
-queue. Until the run has as many placed members as its size, the missing members are placed together
-or not at all. Later members follow one by one to the cluster where the others run, unless the group
-may spread.
+A *run* is one use of a group's name, such as by one Job of a CronJob. A cycle evaluates each run
+once, when its first waiting member reaches the head of the queue. Until the run has as many placed
+members as its size, the missing members are placed together or not at all. Later members follow one
+by one to the cluster where the others run, unless the group may spread.
 """
 
 from __future__ import annotations
@@ -54,9 +54,10 @@ class GangOutcome(NamedTuple):
         places: The booked cluster and node for each member, by UID.
         waiting_for: The reason why the whole group waits, regardless of capacity.
         fits: False if the group does not fit.
-        group_cluster: The cluster that members must follow, if any.
+        group_cluster: The cluster in which the waiting members must be placed, if any.
         starts: Whether the gang starts with `places`, because none of its members runs.
-        is_gathering: Whether an inferred group waits for further members, without a deferral.
+        is_gathering: Whether an inferred group waits for further members to be created. No reason
+            for waiting is recorded in that time.
         awaited_cluster: A busy cluster that is large enough for an inferred group, if the source is
             too small.
         unplaced: The class of each member that needs a node, if the members did not fit together.
@@ -126,11 +127,14 @@ def place_group(
 def list_clusters_to_skip(
     evaluator: Evaluator, classes: Sequence[EquivalenceClass], group_cluster: str
 ) -> Iterator[set[str]]:
-    """Yield the clusters that each round of the search skips (see `constraints.backoff`)."""
+    """Yield the set of clusters to skip in each successive attempt to place a group.
+
+    Early attempts skip the clusters that failed to start the group (see `constraints.backoff`).
+    """
     clusters = set(evaluator.clusters)
     others = clusters - {group_cluster} if group_cluster else set()
-    # The members of a gang fail together, so the member with the most failures has a record of all
-    # of them.
+    # The members of a gang fail together, so the member with the most failures has a record of
+    # every cluster that failed.
     oldest = max(classes, key=lambda pods: len(pods.key.tried))
     # A member can prefer some clusters, as the leader of a group with a spread constraint does (see
     # `Constraint.list_stages`). The first such member determines which clusters are tried first.
@@ -192,7 +196,8 @@ def book_members(
         pods: GangMember(
             shape=pods,
             clusters=tuple(n for n in clusters[pods] if is_allowed(pods, n)),
-            # Kubernetes rejects a request named `pods`, but the log can contain one.
+            # Kubernetes rejects a request named `pods`, but the log can contain one. Such a pod
+            # takes several pod slots, so the fitting pods must be recounted after each booking.
             has_exact_count=PODS not in pods.requests,
         )
         for pods in dict.fromkeys(classes)
@@ -250,7 +255,7 @@ def book_in_other_cluster(
 
 
 def mark_gang_start(state: State, outcome: GangOutcome, events: list[PodPlaced]) -> list[PodPlaced]:
-    """Return the placements of a group, with `gang` set if the gang starts with them."""
+    """Return `events`, with their `gang` field set if these placements start a new gang."""
     if not outcome.starts:
         return events
     members = state.backlog.queue.groups[state.backlog.proxies[events[0].uid].group_key]
@@ -276,11 +281,12 @@ def has_lost_member_before_start(active: Sequence[Placement]) -> bool:
 def choose_source_without_node(
     state: State, evaluator: Evaluator, pods: EquivalenceClass, proxy: Proxy
 ) -> NodeChoice | None:
-    """Return a local placement without a node for a group member that fits nowhere, if allowed.
+    """Choose the source cluster, without a node, for a group member that fits nowhere.
 
-    The source's schedulers and autoscalers can then see the pod. Unlike a pod that only loses its
-    gate, the member has a placement, which keeps the rest of its group in the same cluster. A
-    member of an inferred group only loses its gate, so that its group can still go elsewhere.
+    Return None if the pod may not wait in its source. Otherwise, the placement makes the pod
+    visible to the source's schedulers and autoscalers. Unlike a pod that only loses its gate, the
+    member has a placement, which keeps the rest of its group in the same cluster. A member of an
+    inferred group only loses its gate, so that its group can still go elsewhere.
     """
     if proxy.is_in_inferred_group:
         return None

@@ -53,7 +53,7 @@ from mcs.projections.state import State
 from mcs.projections.tenancy import get_source_rule
 
 MAX_ABSENT_MEMBERS: Final = 256
-"""The most members that count before they exist, so that one pod cannot slow down a cycle."""
+"""The maximum number of not yet created members to plan for, which bounds the work of a cycle."""
 
 _ANY_NODE: Final = Constraints(tolerations=(Toleration(operator="Exists"),))
 """The assumed constraints of an expected member, of which only the requests are known."""
@@ -106,7 +106,8 @@ def find_inferred_cluster(state: State, members: GroupMembers, active: Sequence[
     member = proxies[next(iter(members.declared))]
     for uid in sorted({group.parent for group in members.declared.values() if group.parent}):
         parent = state.ledger.get_live_placement(uid)
-        # The source names the parent, and must not learn where the pods of other sources run.
+        # Accept only a parent from the same source and namespace. The source supplies the parent's
+        # UID, and could otherwise find out where the pods of other sources run.
         if parent and (parent.source, parent.namespace) == (member.source, member.namespace):
             return parent.target
     # If the group is split, follow the oldest member that cannot move, which is usually the leader.
@@ -141,7 +142,7 @@ def refine_member_verdicts(
     verdicts: VerdictsByCluster,
     outcome: GangOutcome,
 ) -> VerdictsByCluster:
-    """Return a member's verdicts in the form that tells its agent when it may start in its source.
+    """Adjust a member's verdicts, which its agent uses to decide if the pod may start locally.
 
     Args:
         state: The scheduler's state.
@@ -180,7 +181,7 @@ def _is_leaving_cluster(active: Sequence[Placement]) -> bool:
 def _list_expected_members(
     state: State, members: GroupMembers, first: EquivalenceClass
 ) -> list[EquivalenceClass]:
-    """Return a class for each member that is known to follow, but cannot be placed yet.
+    """Return a class for each member that the group expects, but that cannot be placed yet.
 
     Such a member either has another controller's scheduling gate, or does not exist yet.
     """
@@ -230,7 +231,10 @@ def _list_unsuitable_clusters(
     waiting: Sequence[EquivalenceClass],
     expected: Sequence[EquivalenceClass],
 ) -> Collection[str]:
-    """Return the clusters that lack a node for some kind of member, unless all clusters do."""
+    """Return the clusters that could not run one of the members even if they were empty.
+
+    The result is empty if that is true of every cluster, or if no further members are expected.
+    """
     one_of_each = dict.fromkeys((*waiting, *expected), 1)
     if expected and (suitable := _list_large_clusters(state, evaluator, one_of_each)):
         return set(evaluator.clusters) - set(suitable)
@@ -240,7 +244,7 @@ def _list_unsuitable_clusters(
 def _list_large_clusters(
     state: State, evaluator: Evaluator, counts: Mapping[EquivalenceClass, int]
 ) -> list[str]:
-    """Return the allowed clusters that would fit this many pods of each class if they were empty.
+    """Return the allowed clusters that would fit the pods in `counts` if nothing else ran there.
 
     The nodes are counted for each class on its own, so the result can include a cluster that is too
     small for all classes together.

@@ -16,7 +16,7 @@ from mcs.decisions.evaluation.preemption import PreemptionOption, PreemptionPlan
 from mcs.projections.equivalence import EquivalenceClass
 
 MAX_PODS: Final = 20_000
-"""The most running pods that a cycle examines, unless a single cluster has more.
+"""The maximum number of running pods that a cycle examines, unless a single cluster has more.
 
 The next cycle starts with another cluster.
 """
@@ -74,7 +74,7 @@ class CappedPreemptionPlanner(PreemptionPlanner):
     def _find_option_in_cluster(
         self, pods: EquivalenceClass, cluster: str
     ) -> PreemptionOption | None:
-        """Return the best option in a cluster. Only the first call examines every node."""
+        """Return the best node and victims in a cluster. Only the first call examines all nodes."""
         booked, variant = self._booked_nodes[cluster], self._evaluator.adapt(pods, cluster)
         if (pods, cluster) in self._heaps:
             heap, seen = self._heaps[pods, cluster]

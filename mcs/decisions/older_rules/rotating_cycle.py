@@ -23,7 +23,10 @@ MAX_CLASSES: Final = 512
 
 
 class RotatingCycle(PlacementCycle):
-    """A cycle that parks no class, and lets any namespace overtake one that has used its share."""
+    """The placement cycle of logs before schema 12, which does not cache unschedulable classes.
+
+    Once a namespace has used its share of the cycle, the pods of all other namespaces go first.
+    """
 
     create_preemption_planner = CappedPreemptionPlanner
 
@@ -33,7 +36,7 @@ class RotatingCycle(PlacementCycle):
         super().__init__(evaluator, budget)
 
     def take_turns(self, stop: StopCondition | None = None) -> bool:
-        """Give the pods their turns in queue order. Return False if the cycle ends early."""
+        """Try to place the waiting pods in queue order. Return False if the cycle ends early."""
         for turn in self._list_turns():
             if not self._shares.is_active and self._budget.bytes >= self._end:
                 return False

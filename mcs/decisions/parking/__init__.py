@@ -1,4 +1,4 @@
-"""Remembers the refused pods, so that a cycle tries only those that a change could help.
+"""Remembers unschedulable pods, so that a cycle retries them only after a relevant change.
 
 This corresponds to the pool of unschedulable pods in kube-scheduler. Here it is only a cache: a
 scheduler that has just restored a snapshot tries every pod, and reaches the same decisions.
@@ -7,8 +7,8 @@ A refused class is *parked*, and cycles skip it. A change that could help the cl
 that the class is evaluated again.
 
     refusal     describes a class that was refused, and the changes that can make it fit
-    room_table  finds the refused classes that fit on some changed nodes, with arrays
+    room_table  finds the refused classes that fit on the nodes that have changed
     lot         holds the refusals from one cycle to the next
     changes     finds out what has changed since the last cycle
-    wakeups     gives a turn to the classes that those changes could help
+    wakeups     queues the classes that those changes could help
 """

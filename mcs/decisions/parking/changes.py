@@ -1,4 +1,4 @@
-"""Finds out what has changed since the last cycle, and wakes the refusals that depend on it."""
+"""Detects changes since the last cycle, and marks the affected parked classes for a retry."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class ChangeTracker:
         self._reservations: dict[str, _SeenReservation] = {}
 
     def catch_up(self, evaluator: Evaluator) -> None:
-        """Wake the classes that the changes of the state affect, and collect the changed nodes."""
+        """Mark the parked classes that state changes affect for a retry, and note changed nodes."""
         state, growth = evaluator.state, evaluator.prospective
         queue, columns = state.backlog.queue, evaluator.scores.columns
         uids = queue.changes.list_since(self._seen_pods)
@@ -83,14 +83,14 @@ class ChangeTracker:
         self._overcommitments = columns.overcommitments
 
     def park(self, evaluator: Evaluator, refusal: Refusal) -> None:
-        """Add a refusal to the lot, and begin to track what it depends on."""
+        """Park a class that could not be placed, and track the changes that could let it fit."""
         self.lot.add(evaluator, refusal)
         self._settings = self._settings or _describe_settings(evaluator)
         for each in filter(None, self.lot.table.priorities.keys() - self._has_victims.keys()):
             self._has_victims[each] = evaluator.running.get_preemptible(each).has_victims.copy()
 
     def wake(self, refusals: Iterable[Refusal]) -> list[EquivalenceClass]:
-        """Wake some refused classes and the other classes of their groups, and return them all."""
+        """Mark for a retry, and return, the classes of `refusals` and of their groups."""
         classes = [each.pods for refusal in refusals for each in self.lot.list_siblings(refusal)]
         self.lot.awake.update(classes)
         return classes
@@ -130,7 +130,8 @@ class ChangeTracker:
 
     def _is_lot_valid(self, evaluator: Evaluator) -> bool:
         state = evaluator.state
-        # The refusals rely on the placements of their cycle, which might not have been stored.
+        # Classes were parked on the assumption that the last cycle's placements take effect. If a
+        # placement did not reach the event log, its capacity is still free for those classes.
         for id, choice in self.placed.items():
             stored = state.ledger.placements.get(id)
             if stored is None or (stored.target, stored.node) != choice:
@@ -147,18 +148,19 @@ class ChangeTracker:
                 stale.update(lot.by_group.get(proxy.group_key, ()))
             if (pods := state.backlog.queue.get_equivalence_class(uid)) is not None:
                 lot.awake.add(pods)
-                # The pod can be the new head of its class, whose refusal then has the wrong rank.
+                # The changed pod may now be the first in its class. The cached refusal would then
+                # have the wrong queue position, so discard it.
                 if pods in lot.refusals:
                     stale.add(lot.refusals[pods])
         for refusal in stale:
             lot.remove(refusal)
         lot.awake = {pods for pods in lot.awake if pods.orders}
-        # A group is evaluated as a whole, so its classes wake together.
+        # A group is evaluated as a whole, so all of its classes must be retried together.
         for pods in [each for each in lot.awake if each.key.group]:
             self.wake(lot.by_group.get(state.backlog.proxies[pods.orders[0][2]].group_key, ()))
 
     def _follow_deferrals(self, queue: SchedulingQueue, changed: set[str]) -> None:
-        """Make the cycle check again whether the newly recorded reasons are still current."""
+        """Flag the classes with newly recorded waiting reasons, so that the cycle rechecks them."""
         lot, uids = self.lot, queue.deferrals.list_since(self._seen_deferrals)
         if uids == []:
             return
@@ -172,7 +174,7 @@ class ChangeTracker:
         lot.unexplained.update(lot.refusals[pods] for pods in affected)
 
     def _follow_placements(self, state: State) -> None:
-        """Wake the pods that wait for a source's limit, if a new placement has ended or shrunk.
+        """Retry the pods that a source limit blocks, if a new placement has ended or shrunk.
 
         The hint for the limit misses this change, because `PlacedPods` has not indexed the
         placements of the last cycle yet.
@@ -224,7 +226,7 @@ def _list_changed_rows(columns: CapacityColumns, seen: int) -> list[int]:
 
 
 def _describe_settings(evaluator: Evaluator) -> object:
-    """Return the rarely changing inputs on which every refusal depends."""
+    """Return the rarely changing inputs whose change invalidates all parked classes."""
     return (
         evaluator.state.policy,
         evaluator.running.version,

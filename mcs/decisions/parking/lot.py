@@ -1,4 +1,4 @@
-"""Keeps refusals between cycles, indexed by the pods, groups and hints on which they depend."""
+"""Stores the parked classes, indexed by the pods, groups and hints on which they depend."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _K = TypeVar("_K")
 
 
 class RefusalIndex(dict[_K, set[Refusal]]):
-    """Sets of refusals by some key. A key without refusals is dropped."""
+    """An index from a key, such as a pod UID, to a set of refusals. Empty sets are dropped."""
 
     def add(self, keys: Iterable[_K], refusal: Refusal) -> None:
         """Index a refusal under several distinct keys."""
@@ -28,7 +28,7 @@ class RefusalIndex(dict[_K, set[Refusal]]):
             self.setdefault(key, set()).add(refusal)
 
     def remove(self, keys: Iterable[_K], refusal: Refusal) -> None:
-        """Undo a call of `add`."""
+        """Remove a refusal from the index under each of `keys`."""
         for key in keys:
             self[key].remove(refusal)
             if not self[key]:
@@ -36,18 +36,19 @@ class RefusalIndex(dict[_K, set[Refusal]]):
 
 
 class ParkingLot:
-    """The last refusal of each equivalence class, and the classes that must be tried again.
+    """The last failed placement attempt of each equivalence class, and the classes to retry.
 
-    Every waiting class has a refusal, is awake, or both.
+    Every waiting class is in `refusals`, in `awake`, or in both.
 
     Attributes:
         refusals: The refusals by class.
         awake: The classes that must be evaluated in their next turn.
-        slots: The slot of each refusal in `table`.
+        slots: The index of each refusal in the arrays of `table`.
         by_slot: The refusal in each slot.
-        by_uid: The refusals that depend on a pod, which is the refused pod or belongs to its group.
+        by_uid: The refusals to discard when a pod changes, by the UID of the refused pod and of
+            each member or parent of its group.
         hint_values: The value of each hint when the last cycle read it.
-        fragile: The refusals that any change could alter.
+        fragile: The refusals to retry after any change (see `Refusal.is_fragile`).
         paused: The refusals of the pods whose reservation has stalled.
         unexplained: The refusals whose reasons may have to be recorded before their next review.
     """
@@ -107,7 +108,7 @@ class ParkingLot:
             each.discard(refusal)
 
     def forget_blocking_holder(self, clusters: Iterable[str], holder: str) -> None:
-        """Reset `Refusal.blocking_holder` where it equals `holder`, so that it is computed again.
+        """Clear the cached result that the reservation of `holder` blocks a parked pod.
 
         This affects only the pods whose source is in `clusters`. An empty `holder` selects the pods
         that no reservation has blocked so far.

@@ -20,16 +20,19 @@ class Refusal(msgspec.Struct, eq=False, kw_only=True):
 
     Attributes:
         proxy: The pod that could not be placed.
-        rank: The rank of that pod.
+        rank: The position of that pod in the queue.
         pods: The pod's class.
-        variant: The variant of the class that was tried. It differs if the pods follow their group.
+        variant: The variant of the class that was tried. It differs from `pods` if it is pinned to
+            the cluster of the pod's group.
         group: The result for the pod's group, if it has one.
         group_key: The key of that group.
-        is_silent: Whether the pod gets neither a deferral nor a reservation for now.
+        is_silent: Whether the scheduler neither records why the pod waits nor reserves nodes for
+            it, for example because its source is lost.
         hints: The parts of the state, besides the capacity, on which the refusal depends.
         is_fragile: Whether any change could alter the result. For example, the heuristic for a
             mixed gang can succeed after capacity has shrunk.
-        source_signal: The part of the current reasons on which the source's agent acts.
+        source_signal: The waiting reasons from which the source's agent decides whether to remove
+            the pod's gate.
         blocking_holder: The UID of a pod whose reservation keeps this pod off a node of its source.
             The agent acts on this too. The value is None while it has to be computed again.
     """
@@ -58,11 +61,11 @@ class Refusal(msgspec.Struct, eq=False, kw_only=True):
 
 
 class SourceSignal(NamedTuple):
-    """The part of the reasons that decides whether a pod may wait in its source without a gate.
+    """The waiting reasons that determine whether a pod may wait in its source without a gate.
 
     Attributes:
         group: The verdict on the pod's whole group, if any.
-        is_target: Whether the source has a verdict.
+        is_target: Whether the waiting reasons include a verdict for the source cluster.
         exclusion: The rule that excludes the source as a whole, if any.
     """
 

@@ -1,7 +1,6 @@
-"""Finds the refused classes that could use some changed nodes, with one array entry per class.
+"""Finds the parked classes that may fit on the nodes that have changed, using numpy arrays.
 
-The test may select a class that still does not fit, which only costs an evaluation. It must never
-omit a class that fits.
+A false positive only costs one evaluation of the class. A class that fits must never be omitted.
 """
 
 from __future__ import annotations
@@ -25,14 +24,14 @@ from mcs.projections.node_usage import Rows
 from mcs.quantities import MAX_AMOUNT, Resources
 
 _MAX_RESOURCES: Final = 64
-"""The most resources that have an array. The test ignores the requests for further resources."""
+"""The maximum number of resources that the table tracks. Requests for others are ignored."""
 
 _MAX_CELLS: Final = 1 << 20
-"""The most pairs of a class and a node that are compared at once, which bounds the memory."""
+"""The maximum number of class-node pairs that are compared at once, which bounds the memory."""
 
 
 class RoomNeed(NamedTuple):
-    """The room that a refused class needs at least.
+    """The minimum free capacity that a parked class needs before a retry is worthwhile.
 
     Attributes:
         requests: The amounts that one pod needs on a node.
@@ -53,13 +52,14 @@ _Profile = tuple[EligibleNodes | None, tuple[int, ...]]
 
 
 class RoomTable:
-    """The needs of the refused classes. The index of a class in the arrays is called its slot.
+    """The capacity that each parked class needs. A class's index in the arrays is its *slot*.
 
     Attributes:
         is_used: Whether each slot holds a class.
-        phases: The review phases of each slot's first pod and namespace (see `queue.reviews`).
-        together: The `RoomNeed.together` of each slot.
-        priorities: The number of slots for each distinct `RoomNeed.priorities`.
+        phases: The time offsets of the periodic reviews for each slot's first pod and namespace
+            (see `queue.reviews`).
+        together: For each slot, how many pods must fit into one cluster for their group, or else 0.
+        priorities: The number of classes that preempt with each tuple of per-cluster priorities.
     """
 
     def __init__(self, cluster_count: int) -> None:
@@ -78,11 +78,11 @@ class RoomTable:
 
     @property
     def has_many_unused_profiles(self) -> bool:
-        """Whether the table should be rebuilt, because most of its profiles are obsolete."""
+        """Whether the table should be rebuilt, because most of its node filters are unused."""
         return len(self._profiles) > 2 * len(self.is_used) + 1000
 
     def add(self, need: RoomNeed, phases: tuple[int, int]) -> int:
-        """Add a class, and return its slot."""
+        """Store the capacity that a parked class needs, and return its index in the arrays."""
         if not self._free_slots:
             self._grow()
         slot, profile = self._free_slots.pop(), (need.eligible, need.priorities)
@@ -101,7 +101,7 @@ class RoomTable:
         return slot
 
     def remove(self, slot: int) -> None:
-        """Free the slot of a class."""
+        """Remove the class at index `slot`, so that the index can be reused."""
         self.is_used[slot] = False
         self._free_slots.append(slot)
         _, priorities = self._profiles[self._profile_numbers[slot]]

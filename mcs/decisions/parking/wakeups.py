@@ -1,8 +1,8 @@
-"""Gives a turn to the classes that could fit, and to no others.
+"""Adds only the equivalence classes that could fit to the queue of a cycle.
 
-A refused class that fits on a changed node is a *candidate*. Hundreds of classes can be candidates
-for the room of one pod. They enter the queue one at a time, and once the room is gone, a single
-array operation dismisses the rest.
+A parked class that fits on a changed node is a *candidate*. Hundreds of candidates can compete for
+the capacity that one pod has freed. They enter the queue one at a time. Once the capacity is
+booked, a single array operation drops the remaining candidates.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from mcs.projections.groups import GroupKey
 from mcs.projections.node_usage import Rows
 
 _CELLS_PER_EVALUATION: Final = 20_000
-"""The number of comparisons of a class with a node that take as long as one evaluation."""
+"""The cost of fully evaluating one class, measured in array comparisons of a class with a node."""
 
 
 class Wakeups:
@@ -41,7 +41,7 @@ class Wakeups:
         self._tracker = evaluator.scores.get_cache(ChangeTracker, defers)
         self._tracker.catch_up(evaluator)
         self.lot = self._tracker.lot
-        # The candidates, with the head of the queue at the end.
+        # The parked classes that may fit on a changed node, in reverse queue order.
         self._candidates: list[Refusal] = []
         self._wasted_evaluations = 0
         self._released_rows: set[int] = set()
@@ -50,12 +50,12 @@ class Wakeups:
         self.signal(hints)
 
     def is_quiet(self, get_version: Callable[[], object]) -> bool:
-        """Return whether nothing has changed since a cycle with this version decided nothing."""
+        """Return whether the last cycle decided nothing and its inputs are still the same."""
         has_work = self.lot.awake or self._tracker.rows or self.lot.unexplained
         return not has_work and self._tracker.quiet_version == get_version()
 
     def mark_quiet(self, version: object) -> None:
-        """Record that this cycle has decided nothing."""
+        """Record that this cycle decided nothing, so cycles with equal inputs can skip work."""
         self._tracker.quiet_version = version
 
     def begin(self) -> None:
@@ -71,13 +71,13 @@ class Wakeups:
         self._tracker.rows = self._released_rows
 
     def signal(self, hints: Iterable[Hint]) -> None:
-        """Wake the parked classes that depend on `hints`, after a change within this cycle."""
+        """Retry the parked classes that depend on `hints`, after a change within this cycle."""
         for hint in hints:
             for pods in self._tracker.wake(self.lot.by_hint.get(hint, ())):
                 self._queue.add(pods)
 
     def note_placed(self, places: dict[str, NodeChoice]) -> None:
-        """Record new placements, and wake the parked classes that a constraint may now admit."""
+        """Record new placements, and retry the parked classes that a constraint may now allow."""
         backlog = self._evaluator.state.backlog
         for uid, choice in places.items():
             self._tracker.placed[format_placement_id(uid, backlog.proxies[uid].attempts + 1)] = (
@@ -87,7 +87,7 @@ class Wakeups:
                 self.signal(self._evaluator.list_booking_hints(pods))
 
     def follow_reservations(self) -> None:
-        """React to the reservations that this cycle has just made, moved or ended."""
+        """Retry the parked classes that may fit because this cycle has changed a reservation."""
         hints, rows = self._tracker.compare_reservations(self._evaluator)
         self.signal(hints)
         if rows:
@@ -97,7 +97,7 @@ class Wakeups:
             self._find_candidates()
 
     def enqueue_next_candidate(self) -> None:
-        """Add the first candidate whose turn is still to come to the queue."""
+        """Queue the next parked class that may fit, skipping those that the cycle has passed."""
         candidates = self._candidates
         while candidates and self._queue.has_passed(candidates[-1].rank):
             candidates.pop()
@@ -105,7 +105,7 @@ class Wakeups:
             self._queue.add(candidates[-1].pods)
 
     def begin_turn(self, pods: EquivalenceClass) -> Refusal | None:
-        """Return the refusal of a parked class if it still holds, or else unpark the class."""
+        """Unpark a class and return None if it may fit now, or else return its cached refusal."""
         refusal = self.lot.refusals[pods]
         if pods not in self.lot.awake:
             if not self._candidates or self._candidates[-1] is not refusal:
@@ -125,8 +125,9 @@ class Wakeups:
         return next((each.group for each in siblings if each.rank < rank), None)
 
     def park(self, refusal: Refusal) -> None:
-        """Park a class that was just refused, and dismiss the candidates whose room is gone."""
-        # The group may have been evaluated before this cycle released some nodes.
+        """Park a class that did not fit, and cancel the retries of classes that no longer fit."""
+        # The group may have been evaluated before this cycle released reserved nodes, so the next
+        # cycle must retry the group.
         refusal.is_fragile |= refusal.group is not None and bool(self._released_rows)
         self._tracker.park(self._evaluator, refusal)
         candidates = self._candidates
@@ -143,7 +144,7 @@ class Wakeups:
             self._set_candidates(self._select(np.flatnonzero(self.lot.table.is_used)))
 
     def _dismiss_candidates(self) -> None:
-        """Drop the candidates that no longer fit on any changed node.
+        """Cancel the retries of the parked classes that no longer fit on any changed node.
 
         The pods ahead of them may have booked or reserved the free capacity during this cycle.
         """
@@ -151,8 +152,9 @@ class Wakeups:
         held, lot = self._evaluator.reserved.held.values(), self.lot
         slots = np.fromiter(map(lot.slots.__getitem__, self._candidates), np.intp)
         kept = self._select(slots)
-        # A pod with a deadline may use nodes that are reserved until a known time. A group member
-        # may use the nodes that are reserved for its group, or for pods behind its first member.
+        # Keep the classes that may be exempt from a reservation. A pod with a deadline may use
+        # nodes that are reserved until a known time. A group member may use the nodes that are
+        # reserved for its group, or for pods behind its first member.
         if any(each.event.start_by_s for each in held):
             kept.update(each for each in self._candidates if each.pods.key.deadline_s)
         if self._released_rows:
@@ -168,7 +170,7 @@ class Wakeups:
         self._candidates = sorted(refusals, key=attrgetter("rank"), reverse=True)
 
     def _select(self, slots: Rows) -> set[Refusal]:
-        """Return the refusals that could use the changed nodes, and the rest of their groups."""
+        """Return the parked classes that may fit on a changed node, with their whole groups."""
         lot, rows = self.lot, np.fromiter(self._tracker.rows, np.intp)
         slots = lot.table.select_fitting(self._evaluator, slots, rows)
         is_gang = lot.table.together[slots] > 0
@@ -184,7 +186,8 @@ class Wakeups:
         lot, columns = self.lot, self._evaluator.scores.columns
         clusters = set(columns.place[rows].tolist())
         growing = self._evaluator.state.inventory.prospects.nodes
-        # Testing a cluster takes about as long as evaluating a gang.
+        # Testing a cluster takes about as long as evaluating a gang, so the test only pays off with
+        # more gangs than clusters. The test also cannot rule out a cluster that can scale up.
         if len(keys) <= len(clusters) or any(growing.get(columns.clusters[n]) for n in clusters):
             return keys
         slots = np.array([lot.slots[each] for key in keys if key for each in lot.by_group[key]])

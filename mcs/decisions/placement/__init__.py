@@ -1,1 +1,1 @@
-"""Places, defers and moves pods. These modules connect the other parts of the pipeline."""
+"""Places waiting pods, records why the others wait, and moves pods that cannot start."""

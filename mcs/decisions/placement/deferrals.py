@@ -1,4 +1,4 @@
-"""Records why refused pods wait.
+"""Records why pods could not be placed, in decisions that are called *deferrals*.
 
 Every pod gets a deferral when it begins to wait. After that, one deferral updates a whole
 equivalence class. A change on which the source's agent must act is recorded at once, and any other
@@ -27,11 +27,14 @@ from mcs.events.decisions import Insufficient, Verdict
 from mcs.projections.equivalence import VerdictsByCluster, WaitingReasons
 
 MAX_VERDICTS: Final = 1024
-"""The most work that one cycle spends on reasons (see `estimate_review_cost`)."""
+"""The approximate number of verdicts that one cycle may compute to record why pods wait."""
 
 
 class DeferralWriter:
-    """The deferrals of one cycle. `placed` has the UIDs of the pods that the cycle has placed."""
+    """A writer of the decisions that record why pods wait, for one cycle.
+
+    `placed` holds the UIDs of the pods that the cycle has placed.
+    """
 
     def __init__(self, evaluator: Evaluator, budget: CycleBudget, placed: Collection[str]) -> None:
         self._state = evaluator.state
@@ -40,7 +43,7 @@ class DeferralWriter:
         self._placed = placed
 
     def defer_due(self, lot: ParkingLot, reviews: ReviewWindow) -> bool:
-        """Record the reasons that are urgent or due for review. Return False if work is left.
+        """Record the waiting reasons that are urgent or due. Return False if work is left.
 
         Reasons are urgent if a pod has no deferral yet, or if its agent must act on a change.
         """
@@ -68,7 +71,7 @@ class DeferralWriter:
         return not (has_more and self._budget.bytes > before)
 
     def defer(self, refusal: Refusal) -> bool:
-        """Record the reasons of a class if they have changed. Return False if the cycle is full."""
+        """Record why a class waits, if that has changed. Return False if the cycle is full."""
         pods, backlog = refusal.pods, self._state.backlog
         reasons = refusal.group_reasons or WaitingReasons(self._compute_verdicts(refusal))
         stale = (
@@ -97,9 +100,10 @@ class DeferralWriter:
     def _keep_lacking_resources(
         self, refusal: Refusal, verdicts: VerdictsByCluster
     ) -> Iterator[tuple[str, Verdict]]:
-        """Yield verdicts with the resource of the last deferral, if most nodes still lack it.
+        """Yield verdicts that keep naming the last recorded resource, while most nodes lack it.
 
-        A full cluster lacks several resources, and the scarcest one changes all the time.
+        A full cluster lacks several resources, and the scarcest one changes all the time. Always
+        naming the scarcest resource would add an event to the log for each change.
         """
         evaluator = self._evaluator
         for cluster, old in self._state.backlog.get_recorded_verdicts(refusal.proxy).items():

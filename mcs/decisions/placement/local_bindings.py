@@ -37,7 +37,8 @@ def _decide(state: State, proxy: Proxy) -> Decision | None:
     if source is None or source.removed or source.removing or "target" not in source.roles:
         return None
     latest, backoff = state.ledger.get_latest_placement(proxy.uid), proxy.backoff.get(proxy.source)
-    # The source's admission rules can refuse the patch that marks the pod as a local pod.
+    # The source's admission rules can refuse the patch that marks the pod as a local pod. In that
+    # case, wait for the back-off to end before trying again.
     is_refused = latest is not None and latest.runs_locally and latest.stage is REJECTED
     if is_refused and backoff is not None and backoff.until_ms > state.elapsed_ms:
         return None

@@ -19,7 +19,7 @@ from mcs.projections.proxy import Proxy
 
 
 class _ConsentCache(dict[str, bool]):
-    """Whether each source has reported any consent. Most sources have not."""
+    """Whether each source has `to.` labels that give permissions to targets. Most have none."""
 
 
 class PlacementBuilder:
@@ -46,7 +46,8 @@ class PlacementBuilder:
             target = self._state.membership.members[choice.target]
             access = get_source_access(self._state.objects, proxy, target)
         victims, avoids = self._preemption.pop_victims(choice), self._list_avoided(pods, choice)
-        # If the list of avoided nodes has to be cut, the preferred node keeps the pod off the rest.
+        # If there are too many reserved nodes to list, make the pod prefer its booked node. That
+        # steers the pod away from the reserved nodes that are not listed.
         prefers_node = (
             self._evaluator.real.is_packed(proxy.requests) or len(avoids) > MAX_AVOIDED_NODES
         )
@@ -61,7 +62,10 @@ class PlacementBuilder:
         )
 
     def shrink_to_fit_cycle(self, events: list[PodPlaced], budget: CycleBudget) -> list[PodPlaced]:
-        """Let a group's pods prefer their nodes if the lists of avoided nodes are too large."""
+        """Shrink a group's placements if they exceed the size limit of a cycle.
+
+        Each pod then prefers its booked node, instead of listing the reserved nodes to avoid.
+        """
         if not any(event.avoids for event in events) or budget.fits_empty_cycle(events):
             return events
         return [

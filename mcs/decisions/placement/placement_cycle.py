@@ -43,13 +43,13 @@ from mcs.decisions.reservations.planner import ReservationPlanner
 from mcs.projections.equivalence import EquivalenceClass
 
 MAX_WORK: Final = 1000
-"""A cycle ends once its placements have cost this much `Evaluator.work`, which is about 0.1 s."""
+"""The limit on the estimated time for one cycle's placements, in units of about 0.1 ms."""
 
 MAX_UNPARKED_CLASSES: Final = 16
-"""Simulated cycles park nothing up to this many classes, because evaluating them is faster."""
+"""The number of waiting classes up to which simulations skip parking, as retrying is faster."""
 
 StopCondition = Callable[[Turn], bool]
-"""A function that says whether a cycle should stop before a turn."""
+"""A function that says whether a cycle should stop before it tries the given pod."""
 
 
 class PlacementCycle:
@@ -116,7 +116,7 @@ class PlacementCycle:
         return [each for each in self._wakeups.lot.refusals.values() if not each.is_silent]
 
     def is_postponed(self, pods: EquivalenceClass) -> bool:
-        """Return whether a class was postponed because its namespace has used its share."""
+        """Return whether a class is delayed because its namespace used its share of the cycle."""
         return any(turn.pods is pods for turn in self._shares.postponed)
 
     @cached_property
@@ -161,7 +161,7 @@ class PlacementCycle:
         )
 
     def _list_turns(self) -> Iterator[Turn]:
-        """Yield the turns of the classes that could fit or that take part in reservations."""
+        """Yield, in queue order, the pods that could fit or whose reservations need a review."""
         queue, wakeups, reservations = self._queue, self._wakeups, self._reservations
         wakeups.begin()
         if reservations.is_active and wakeups.lot.refusals:
@@ -174,7 +174,8 @@ class PlacementCycle:
                 self._enqueue_for_reservations()
             if parked:
                 wakeups.enqueue_next_candidate()
-            # A holder can lose its nodes here, and a parked class right behind it may then fit.
+            # Check the reservations of skipped pods before taking the next pod. The check can
+            # release nodes, on which a parked class right behind the holder may then fit.
             if held and (rank := reservations.keep_skipped_holder(queue.get_next_rank())):
                 queue.advance(rank)
             elif (turn := queue.pop()) is not None:
@@ -185,7 +186,7 @@ class PlacementCycle:
                 return
 
     def _enqueue_for_reservations(self) -> None:
-        """Give a turn to the parked pods that may keep, review or begin a reservation."""
+        """Queue the parked pods that may keep, review or begin a reservation."""
         lot, reservations = self._wakeups.lot, self._reservations
         get_class, holder_ranks = self._state.backlog.queue.get_equivalence_class, {}
         for rank, holder, event in self.evaluator.reserved.held.values():
@@ -202,13 +203,13 @@ class PlacementCycle:
             else lot.list_due(reservations.reviews, by_namespace=True)
         )
         for refusal in due:
-            # A pod cannot reserve nodes while a pod ahead of it in its namespace holds some.
+            # A pod cannot reserve nodes while a pod ahead of it in its namespace has a reservation.
             namespace = refusal.proxy.source, refusal.proxy.namespace
             if refusal.rank <= holder_ranks.get(namespace, refusal.rank):
                 self._queue.add(refusal.pods)
 
     def _evaluate(self, turn: Turn) -> bool:
-        """Place, postpone or park the pod of a turn. Return False if the cycle must end."""
+        """Place, postpone or park the current pod. Return False if the cycle must end."""
         pods, wakeups, proxies = turn.pods, self._wakeups, self._state.backlog.proxies
         if not self.evaluator.filter.is_source_alive(pods.key.source):
             proxy = proxies[turn.uid]
@@ -272,14 +273,17 @@ class PlacementCycle:
         self._add_to_lot(refusal)
 
     def _add_to_lot(self, refusal: Refusal) -> None:
-        # The cycle skips `note_placed` while no class is parked. Make up for the skipped calls
-        # before parking the first class.
+        # To save time, placements are not tracked while no class is parked. Record them before
+        # parking the first class, because its refusal is valid only if they reach the event log.
         if not self._wakeups.lot.refusals:
             self._wakeups.note_placed(self.placed)
         self._wakeups.park(refusal)
 
     def _reserve(self, refusal: Refusal) -> None:
-        """Let a refused pod, or the first member of a refused gang, reserve nodes if it is due."""
+        """Create or review the reservation of a pod that did not fit, if a review is due.
+
+        For a gang, only the first waiting member reserves nodes.
+        """
         proxy, outcome = refusal.proxy, refusal.group
         if refusal.is_silent:
             return

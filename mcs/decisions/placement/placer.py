@@ -1,4 +1,4 @@
-"""Tries to place the pod whose turn it is, alone or together with its group.
+"""Tries to place the next pod in the queue, alone or together with its group.
 
 A pod goes to the cluster with the highest score, and books capacity on a node there. If the pod
 fits nowhere, it goes to a cluster where it can preempt lower-priority pods, or else to a cluster
@@ -39,11 +39,13 @@ _CLUSTERS_PER_UNIT_OF_WORK: Final = 5
 
 
 class Attempt(msgspec.Struct, gc=False):
-    """The result of one turn. If all fields are empty, the pod's group was already placed.
+    """The result of one attempt to place a pod.
+
+    If all fields are empty, the pod was already placed together with its group.
 
     Attributes:
         places: The node of each pod that was placed, by UID.
-        refusal: The record of the pod, if it must wait.
+        refusal: The record of the failed attempt, if the pod must wait.
         must_yield: Whether the pod fits, but could take the room of a postponed pod (see `shares`).
     """
 
@@ -53,10 +55,10 @@ class Attempt(msgspec.Struct, gc=False):
 
 
 class Placer:
-    """The attempts of one cycle to place pods.
+    """The step of a cycle that chooses and books nodes for a pod or its group.
 
     Attributes:
-        groups: The result for each group that has had its turn.
+        groups: The result for each group that the cycle has evaluated.
     """
 
     def __init__(
@@ -87,7 +89,7 @@ class Placer:
         return self._place(turn, proxy, choice)
 
     def choose(self, pods: EquivalenceClass, proxy: Proxy) -> NodeChoice | None:
-        """Choose a node in the first stage that fits (see `Constraint.list_stages`)."""
+        """Choose a node for a pod, trying its variants from the most to the least restricted."""
         evaluator = self._evaluator
         for stage in self.list_stages(pods) if pods.key.tried else evaluator.list_stages(pods):
             if stage.constraints is not pods.constraints:
@@ -111,7 +113,7 @@ class Placer:
         return choice
 
     def list_stages(self, pods: EquivalenceClass) -> Iterable[EquivalenceClass]:
-        """Return the variants of a class in the order of their attempts, untried clusters first."""
+        """Return the variants of a class to try. The first ones skip clusters that have failed."""
         return chain.from_iterable(map(self._evaluator.list_stages, list_search_stages(pods)))
 
     def _place(self, turn: Turn, proxy: Proxy, choice: NodeChoice) -> Attempt | None:

@@ -1,4 +1,4 @@
-"""Builds the events that place or defer a pod."""
+"""Builds the events that place a pod, or record why it waits."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from mcs.projections.equivalence import VerdictsByCluster, WaitingReasons
 from mcs.projections.proxy import Proxy
 
 MAX_DETAIL_LENGTH: Final = 2048
-"""The most characters of an exclusion's detail that a deferral records."""
+"""The maximum length of the text that is recorded to explain why a cluster is excluded."""
 
 
 def build_pod_placed(

@@ -1,7 +1,7 @@
 """Moves pods that cannot start in their target.
 
-The scheduler withdraws the delegate. Once that is gone, the pod is placed like any waiting pod. A
-withdrawn local pod is not deleted, but becomes a waiting proxy again.
+The scheduler withdraws the delegate. Once the delegate is gone, the pod is placed like any waiting
+pod. A withdrawn local pod is not deleted, but becomes a waiting proxy again.
 
 - A pod that may wait in its source cluster is always withdrawn, because the source may be able to
   run the pod even if the scheduler sees no capacity there.
@@ -44,10 +44,13 @@ from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
 MAX_PODS: Final = 256
-"""The most overdue pods that a cycle examines. The next cycle continues with the following ones."""
+"""The maximum number of stuck pods that a cycle examines. Later cycles examine the rest."""
 _MAX_DOUBLINGS: Final = 20
 _MAX_DETOUR_DOUBLINGS: Final = 4
-"""The lower limit for pods that may wait in their source, because each attempt holds the pod."""
+"""The maximum number of times that the start timeout doubles if a pod may wait in its source.
+
+The limit is low because the pod cannot start in its source while another cluster tries to run it.
+"""
 
 
 def relocate_stuck_pods(
@@ -176,8 +179,8 @@ def _build_withdrawals(
     events = []
     for placement in placements:
         # An older agent cannot hold a local pod, so it must bind the pod to the virtual node of the
-        # destination. The first schedulers did not name that node. A pod that one of them withdrew
-        # therefore gets a second withdrawal.
+        # destination. Early scheduler versions did not name that node in the withdrawal, so their
+        # withdrawals are repeated with the node's name.
         binds = placement.runs_locally and not state.backlog.proxies[placement.uid].can_be_held
         if placement.intent is PlacementDesiredState.WANTED or (
             binds and not is_virtual_node_name(placement.node)
@@ -240,7 +243,7 @@ def _is_leaving(state: State, proxy: Proxy, placement: Placement) -> bool:
 
 
 def _list_moving_together(state: State, placement: Placement) -> list[Placement]:
-    """Return the placements to move with this one, including itself.
+    """Return the placements that must move together, including `placement` itself.
 
     The list is empty if a member of the pod's group cannot move.
     """

@@ -1,4 +1,4 @@
-"""Gives each namespace an equal share of a cycle's bytes, without changing which pods start.
+"""Divides a cycle's size limit equally among namespaces, without changing which pods start.
 
 A burst of a hundred thousand pods takes many cycles to place. Once its namespace has used an equal
 share of a cycle, the pods of other namespaces may overtake the burst. They may do so only while the
@@ -20,7 +20,7 @@ from mcs.projections.equivalence import EquivalenceClass
 from mcs.quantities import MAX_AMOUNT
 
 PLACING_BYTES: Final = 256 * 1024
-"""The bytes of single-pod placements per cycle, which bounds the duration of a cycle.
+"""The size limit in bytes for a cycle's single-pod placements, which bounds the cycle's duration.
 
 A pod group may use the whole budget instead. Each pair of source and target needs its own frame in
 a cycle, so with many pairs, halving this value would raise the cost per pod by a quarter.
@@ -33,10 +33,10 @@ class NamespaceShares:
     """A tracker that divides a cycle's size limit for placements equally among namespaces.
 
     Attributes:
-        total: The bytes of all namespaces after which the cycle ends.
+        total: The total size of the placement decisions, in bytes, at which the cycle ends.
         is_active: Whether shares still apply in this cycle.
         over_share: The source and name of each namespace that has used its share.
-        postponed: The turns of the classes whose namespace has used its share.
+        postponed: The queue entries of the classes whose namespace has used its share.
     """
 
     def __init__(self, evaluator: Evaluator, namespace_count: int) -> None:
@@ -67,9 +67,10 @@ class NamespaceShares:
         return self.is_active and (pods.key.source, pods.key.namespace) in self.over_share
 
     def try_postpone(self, turn: Turn) -> bool:
-        """Postpone the remaining pods of a class if that is safe, and return whether it was.
+        """Postpone the remaining pods of a class if that is safe, and return True if so.
 
-        The next pod must fit without preemption, and must have neither a group nor stages.
+        The next pod must fit without preemption, and must have neither a group nor a rule such as
+        topology spread.
         """
         pods, evaluator = turn.pods, self._evaluator
         if pods.key.group or not self._may_postpone_more():

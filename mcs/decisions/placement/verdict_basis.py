@@ -25,7 +25,7 @@ from mcs.projections.state import State
 
 Fact = tuple[str, ...]
 _MAX_NODES = 5
-"""The most nodes that are listed when a filter excludes many."""
+"""The maximum number of excluded nodes that are listed as evidence for a verdict."""
 
 
 class Booking(msgspec.Struct, frozen=True, kw_only=True):

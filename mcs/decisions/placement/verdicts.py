@@ -31,7 +31,7 @@ _DEPENDING_ON_NODES: Final = frozenset(
 
 
 def compute_verdicts(evaluator: Evaluator, refusal: Refusal) -> VerdictsByCluster:
-    """Return each cluster's verdict on a refused pod, without the flag `reserved`."""
+    """Return each cluster's verdict on a refused pod, without setting the `reserved` flags."""
     verdicts = compute_own_verdicts(evaluator, refusal)
     if refusal.pods.key.group:
         first = evaluator.state.backlog.proxies[refusal.pods.orders[0][2]]
@@ -40,7 +40,7 @@ def compute_verdicts(evaluator: Evaluator, refusal: Refusal) -> VerdictsByCluste
 
 
 def compute_own_verdicts(evaluator: Evaluator, refusal: Refusal) -> VerdictsByCluster:
-    """Return each cluster's verdict on a pod, regardless of the room for the rest of its group."""
+    """Return each cluster's verdict on a pod, ignoring whether the rest of its group fits."""
     state, pods = evaluator.state, refusal.pods
     evaluator.reserved.honor_reservations_ahead_of(refusal.proxy)
     verdicts = _refine(evaluator, refusal, evaluator.get_verdicts(refusal.variant))
@@ -51,9 +51,10 @@ def compute_own_verdicts(evaluator: Evaluator, refusal: Refusal) -> VerdictsByCl
 
 
 def set_source_signal(evaluator: Evaluator, refusal: Refusal) -> None:
-    """Compute `Refusal.source_signal` during the pod's turn, and add the hints on which it depends.
+    """Store in `refusal` the waiting reasons on which the source's agent acts, and their hints.
 
-    The signal does not depend on the free capacity, so it stays valid while the class is parked.
+    Call this right after the attempt to place the pod. These reasons do not depend on the free
+    capacity, so they stay valid while the class is parked.
     """
     source = refusal.pods.key.source
     if (reasons := refusal.group_reasons) is not None:
@@ -70,7 +71,10 @@ def set_source_signal(evaluator: Evaluator, refusal: Refusal) -> None:
 
 
 def lacks_current_signal(state: State, refusal: Refusal) -> bool:
-    """Return whether a pod has no deferral, or the reasons on which its agent acts have changed."""
+    """Return whether a pod's waiting reasons must be recorded now, for its source's agent.
+
+    That is the case if no reasons are recorded yet, or if a reason on which the agent acts changed.
+    """
     pods, current = refusal.pods, refusal.source_signal
     if current is None:
         return False
@@ -92,7 +96,8 @@ def _extract_signal(reasons: WaitingReasons, source: str) -> SourceSignal:
     verdict = reasons.reasons.get(source)
     exclusion = verdict if isinstance(verdict, Excluded) else None
     if exclusion is not None and exclusion.reason is not Exclusion.GROUP_ELSEWHERE:
-        # The agent reads no other detail, and a deferral may have shortened it.
+        # Ignore the detail, because the agent reads it only for `GROUP_ELSEWHERE`. The recorded
+        # detail may also be shortened, and would then always look like a change.
         exclusion = Excluded(reason=exclusion.reason)
     return SourceSignal(
         group=reasons.group,
@@ -111,7 +116,11 @@ def _refine(
 
 
 def _get_backfill_time(fleet: FleetView, cluster: str) -> int:
-    """Return the time if a reservation in the cluster has a known start, and otherwise 0."""
+    """Return the current time if a reservation in the cluster allows backfilling, or else 0.
+
+    Whether a pod with a deadline may use the reserved nodes depends on the time. As a hint, this
+    value makes the scheduler evaluate such a pod again as time passes.
+    """
     known = (each for each in fleet.state.node_reservations.values() if each.start_by_s)
     matters = any(node.cluster == cluster for each in known for node in each.nodes)
     return get_reservation_time_s(fleet.state) if matters else 0

@@ -17,7 +17,7 @@ class Auto(MostReplicas, frozen=True):
 
 
 def to_packing_policy(policy: Scoring) -> Scoring | None:
-    """Return the form of a policy for pods with accelerators, or None if it does not use `auto`."""
+    """Return `policy` with `auto` replaced by `BestFit`, or None if it does not use `auto`."""
     if isinstance(policy, Auto):
         return BestFit()
     if not isinstance(policy, WeightedSumPolicy):

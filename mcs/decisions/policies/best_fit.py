@@ -36,7 +36,7 @@ class BestFit(msgspec.Struct, frozen=True):
         return compute_best_fit_scores(candidates.free_accelerators, candidates.replicas)
 
     def scale(self, scores: Column) -> Column:
-        """Convert scores to the range 0 to 1000, subtracting 50 for each doubling of free room."""
+        """Map scores to the range 0 to 1000. Each doubling of free accelerators subtracts 50."""
         return SCALE - MostReplicas().scale(decode_free_accelerators(scores))
 
 

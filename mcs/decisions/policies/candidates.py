@@ -16,7 +16,7 @@ Column = npt.NDArray[np.int64]
 """An array with one number for each candidate cluster, in the order of `Candidates.names`."""
 
 SCALE: Final = 1000
-"""The maximum of the common scale, to which scores are mapped before policies are blended."""
+"""The top of the common score range, to which each policy is scaled in a weighted sum."""
 
 
 class Candidates(msgspec.Struct, frozen=True, kw_only=True, eq=False):

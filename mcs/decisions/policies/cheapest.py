@@ -3,7 +3,7 @@
 Among clusters with the same price, it chooses the one in which the most such pods fit.
 
 A price is a number such as 3 or 0.25, in any currency. A cluster without the label costs nothing.
-The common scale is logarithmic, and each doubling of the price subtracts 50.
+When scores are scaled to the range 0 to 1000, each doubling of the price subtracts 50.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from mcs.decisions.policies.most_replicas import MostReplicas
 from mcs.quantities import Resources
 
 DEAREST: Final = 2**30 - 1
-"""The highest price that is distinguished, in thousandths."""
+"""The maximum price, in thousandths. Higher prices count as this value."""
 COUNTED: Final = 2**32
 """The number of replicas beyond which more replicas do not raise the score."""
 
@@ -35,7 +35,7 @@ class Cheapest(msgspec.Struct, frozen=True):
         return np.asarray((DEAREST - prices) * COUNTED + replicas, np.int64)
 
     def scale(self, scores: Column) -> Column:
-        """Convert scores to the range 0 to 1000, where a free cluster gets 1000.
+        """Convert scores to the range 0 to 1000, where a price of 0 gets 1000.
 
         Only the price counts, and not the number of pods that fit.
         """

@@ -2,8 +2,9 @@
 
 It counts node by node, so it avoids clusters whose free capacity is too fragmented.
 
-Its common scale is logarithmic, because the step from 1 to 10 replicas matters as much as the step
-from 10,000 to 100,000. Each doubling adds 50, and about a million replicas reach 1000.
+Scores are scaled logarithmically to the range 0 to 1000, because the step from 1 to 10 replicas
+matters as much as the step from 10,000 to 100,000. Each doubling adds 50, and about a million
+replicas reach 1000.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The `prefer:c1,c2,…` policy, which chooses the first listed cluster in which the pod fits.
 
-Pods go to the other clusters only when the listed ones are full, and then as with `most-replicas`.
-A cluster can be listed before it joins.
+Pods go to the other clusters only when the listed ones are full. The `most-replicas` policy chooses
+among those other clusters. A cluster can be listed before it joins.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from mcs.quantities import Resources
 _FIRST: Final = 2**62
 _HALF: Final = SCALE // 2
 MAX_CLUSTERS: Final = _HALF
-"""The most clusters in the list, so that each has its own score in the upper half of the scale."""
+"""The maximum length of the list, so that each listed cluster gets a distinct score above 500."""
 
 _most_replicas: Final = MostReplicas()
 

@@ -1,7 +1,7 @@
 """The `prefer-home` policy, which chooses the pod's source cluster if the pod fits there.
 
-Used alone, it chooses among the other clusters as `most-replicas` does. In a blend it scores only
-the source cluster, so the other policies of the blend choose among the rest.
+Used alone, it chooses among the other clusters as `most-replicas` does. In a weighted sum, it
+scores only the source cluster, so the other policies of the sum choose among the rest.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Combines a policy with a pod's preferred node affinity.
 
-The policy's scores are mapped to the common scale. Each preferred term that matches a node of a
+The policy's scores are mapped to the range 0 to 1000. Each preferred term that matches a node of a
 cluster then adds ten times its weight. A term of weight 100 thus counts as much as the policy.
 """
 
@@ -31,7 +31,8 @@ class NodeAffinityBonusPolicy(msgspec.Struct, frozen=True):
     def scale(self, scores: Column) -> Column:
         """Cap the scores at `SCALE`.
 
-        The method only completes the interface, because this policy is never part of a blend.
+        The method only completes the interface, because this policy is never part of a weighted
+        sum.
         """
         return np.minimum(scores, SCALE)
 

@@ -74,9 +74,9 @@ def is_known_scoring_policy(text: str) -> bool:
 def parse_policy_or_default(text: str) -> Scoring:
     """Parse a policy name from the log, and fall back to `most-replicas` if it is unknown.
 
-    No decision depends on the substitute. A scheduler activates its own policy first, and `mcs
-    verify` skips cycles under an unknown policy. Only readers such as `mcs why` show the
-    substitute's scores.
+    The fallback never affects a decision. A scheduler activates its own policy first, and `mcs
+    verify` skips cycles under an unknown policy. Only readers such as `mcs why` show the fallback's
+    scores.
     """
     return parse_scoring_policy(text) if is_known_scoring_policy(text) else PLAIN["most-replicas"]
 

@@ -20,8 +20,8 @@ class ReplicaScoreFormula(NamedTuple):
 
     Attributes:
         points: The fixed points of each cluster, as one int64 each.
-        most: The cap on the replicas that are added to the points.
-        scaled: Whether the replicas are mapped to the common scale instead of being capped.
+        most: The maximum number of fitting pods that count, at one point each.
+        scaled: Whether the number of fitting pods is scaled to 0 to 1000 instead of being capped.
     """
 
     points: bytes

@@ -1,6 +1,6 @@
 """Weighted sums of scoring policies, such as `2*most-replicas+spread`.
 
-The scores of each policy are first mapped to the common scale. That mapping is fixed, so a
+The scores of each policy are first mapped to the range 0 to 1000. That mapping is fixed, so a
 cluster's score does not depend on other clusters.
 """
 

@@ -27,8 +27,8 @@ class Turn(msgspec.Struct, gc=False):
 class ActiveQueue:
     """A queue that merges the pods of several equivalence classes by their rank.
 
-    A class offers its next pod only after a call of `enqueue_next_pod`. A class whose pod does not
-    fit therefore drops out.
+    The queue holds one pod of each class at a time, and `enqueue_next_pod` adds the next pod after
+    a placement. If a pod does not fit, the rest of its class is therefore skipped.
     """
 
     def __init__(self, order: PodQueue) -> None:
@@ -54,11 +54,11 @@ class ActiveQueue:
                 heapq.heappush(self._turns, (*rank, Turn(rank, key[2], pods, following)))
 
     def get_next_rank(self) -> Rank | None:
-        """Return the rank of the next turn, or None if no turn is left."""
+        """Return the queue position of the next pod, or None if the queue is empty."""
         return self._turns[0][:-1] if self._turns else None
 
     def pop(self) -> Turn | None:
-        """Remove and return the next turn, or return None at the end of the queue."""
+        """Remove and return the next pod's entry, or return None at the end of the queue."""
         if not self._turns:
             self._position = None
             return None
@@ -68,12 +68,12 @@ class ActiveQueue:
         return turn
 
     def advance(self, rank: Rank) -> None:
-        """Record that all pods up to a rank have had their turn, even those that were not added."""
+        """Move the cycle's queue position forward to `rank`, so that earlier pods are not added."""
         if self._position is not None and rank > self._position:
             self._position = rank
 
     def has_passed(self, rank: Rank) -> bool:
-        """Return whether the turn of a rank has begun or is over."""
+        """Return whether the cycle has reached or passed the queue position `rank`."""
         return self._position is None or rank <= self._position
 
     def enqueue_next_pod(self, turn: Turn) -> None:

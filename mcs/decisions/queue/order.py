@@ -29,7 +29,7 @@ class PodQueue:
         return sort_key
 
     def get_version(self) -> object:
-        """Return a value that changes whenever an unchanged pod can get another rank."""
+        """Return a value that changes whenever the order could change without any pod changing."""
         return None
 
     def list_uids(self) -> list[str]:

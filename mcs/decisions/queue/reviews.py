@@ -22,10 +22,10 @@ from mcs.projections.state import State
 from mcs.quantities import MAX_AMOUNT
 
 VERDICTS_PER_S: Final = 16
-"""The rate at which reviews evaluate pairs of a class and a cluster, within a factor of two."""
+"""The target number of verdicts per second for periodic reviews, within a factor of two."""
 
 _SHORT_QUEUE_S: Final = 4
-"""A queue whose period would be shorter than this is reviewed in every cycle."""
+"""The shortest review period. If the period would be shorter, every cycle reviews all pods."""
 
 _BATCH_MS: Final = 4096
 """Reviews take place in batches at this interval, because the reviews of one cycle share work."""
@@ -70,12 +70,12 @@ class ReviewWindow(NamedTuple):
 
 
 def get_review_phase(name: str) -> int:
-    """Return the offset of a pod's UID or of a namespace within any period, in milliseconds."""
+    """Return a hash of a pod UID or namespace, used as the time offset of its reviews in ms."""
     return crc32(name.encode())
 
 
 def estimate_review_cost(state: State) -> int:
-    """Return the cost of reviewing one class, in verdicts of a cluster of ordinary size."""
+    """Estimate the cost of reviewing one class. One unit is one verdict for a typical cluster."""
     nodes = sum(map(len, state.inventory.nodes.values()))
     clusters = len(state.membership.members)
     # The verdicts of all clusters are computed together, so further clusters add little work.

@@ -26,7 +26,7 @@ NodeId = tuple[str, str]
 
 
 class NodeOption(NamedTuple):
-    """A node that could hold some of the pods. The lowest `sort_key` is the best."""
+    """A node that could be reserved for one or more pods. The lowest `sort_key` is the best."""
 
     is_stalled: int
     has_unmanaged: int
@@ -38,7 +38,7 @@ class NodeOption(NamedTuple):
 
     @property
     def sort_key(self) -> tuple[int, ...]:
-        """All fields except the row, which can differ after a snapshot was restored."""
+        """The fields that rank the node. The row is omitted, as it can differ after a restart."""
         return self[:-1]
 
     @property
@@ -107,8 +107,8 @@ class ClusterAssignment:
             return False
         rows = [self._rows[node.name] for node in nodes]
         reserved = [[node.requests.get(name, 0) for node in nodes] for name in self._resources]
-        # The decision does not say which class a node is for. Each reserved resource must therefore
-        # be requested by some class that may use the node.
+        # A reservation does not record which class of pods each node is for. Each reserved resource
+        # must therefore be requested by some class that may use the node.
         room = np.zeros((len(self._resources), len(rows)), np.int64)
         for pods in self._shapes:
             indexes, _ = self._get_amounts(pods)
@@ -152,7 +152,7 @@ class ClusterAssignment:
         return [NodeOption(*each) for each in keys[:, best].T.tolist()]
 
     def assign(self, pods: EquivalenceClass, row: int, count: int) -> int:
-        """Assign pods to a node as far as the cluster allows it, and return how many."""
+        """Assign up to `count` pods to a node within the cluster's limits, and return how many."""
         is_new, node, required = row not in self._assigned, self._nodes.nodes[row], self._required
         limited = {name: required[pods][name] for name in self._limits if name in required[pods]}
         count = min([count, *(self._limits[name] // amount for name, amount in limited.items())])
@@ -173,7 +173,7 @@ class ClusterAssignment:
         return count
 
     def list_reserved_nodes(self) -> list[ReservedNode]:
-        """Return the nodes that have pods, sorted by name."""
+        """Return the nodes to which pods were assigned, sorted by name."""
         by_name = {
             node.name: dict(sorted(requests.items()))
             for row, requests in self._assigned.items()
@@ -191,7 +191,7 @@ class ClusterAssignment:
         return flags
 
     def _get_amounts(self, pods: EquivalenceClass) -> tuple[list[int], Matrix]:
-        """Return the indexes of a pod's resources, and its requests as a single column."""
+        """Return the indexes of a pod's resources, and its requests as a column vector."""
         required = self._required[pods]
         indexes = [self._resources.index(name) for name in required]
         return indexes, np.array([*required.values()], np.int64)[:, None]

@@ -33,7 +33,7 @@ class Demand(NamedTuple):
 
 
 class DemandFit:
-    """A calculator of how many pods of a demand would fit in each cluster, if it were drained."""
+    """A calculator of how many of a reservation's pods would fit in each cluster once drained."""
 
     def __init__(self, state: State, evaluator: Evaluator, demand: Demand) -> None:
         self._state = state
@@ -68,7 +68,7 @@ class DemandFit:
         return shapes
 
     def compute_least_shortfalls(self, taken_rows: list[int]) -> dict[str, float]:
-        """Return a lower bound of `NodePlan.shortfall` in each cluster, as a share of the requests.
+        """Return for each cluster a lower bound on the fraction of the requests that is not free.
 
         The bound is the capacity that the cluster's best node lacks for one pod. The result is
         empty for a gang whose members belong to several equivalence classes.
@@ -88,7 +88,7 @@ class DemandFit:
         return dict(zip(columns.clusters, least.tolist(), strict=True))
 
     def fits_when_empty(self, clusters: Sequence[str]) -> bool:
-        """Return whether each class would fit in empty clusters, which is cheap to find out."""
+        """Return whether each class would fit if `clusters` ran no pods, as a quick first check."""
         if sum(self._counts.values()) == 1:
             return any(name in self.shapes for name in clusters)
         return all(
@@ -98,7 +98,7 @@ class DemandFit:
         )
 
     def fits_when_drained(self, clusters: Sequence[str]) -> bool:
-        """Return whether each class would fit in the clusters, beside their permanent pods."""
+        """Return whether each class would fit if `clusters` ran only DaemonSet-like pods."""
         return all(
             self.count_when_drained(pods, clusters) >= count for pods, count in self._counts.items()
         )

@@ -1,8 +1,8 @@
 """Computes the time by which the deadlines of running pods will have made room for a holder.
 
-Another pod that is certain to end by that time may use the reserved nodes. Batch schedulers call
-this backfilling. As in those schedulers, such a pod can delay the holder if the running pods end
-early, but never beyond the known start.
+That time is the holder's *known start*. Another pod that is certain to end by that time may use the
+reserved nodes. Batch schedulers call this backfilling. As in those schedulers, such a pod can delay
+the holder if the running pods end early, but never beyond the known start.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def compute_known_start_s(state: State, evaluator: Evaluator, nodes: Sequence[Re
 def _list_endings(
     state: State, placed: PlacedPods, cluster: str, nodes: dict[str, ReservedNode]
 ) -> dict[str, list[tuple[int, Resources]]]:
-    """Return the latest end and the requests of each pod with a deadline, by node."""
+    """Return the latest possible end time and the requests of each pod with a deadline, by node."""
     endings: dict[str, list[tuple[int, Resources]]] = defaultdict(list)
     soon_s = get_reservation_time_s(state) + get_tick_s(state)
     on_nodes = (placed.by_node.get((cluster, name), {}).items() for name in nodes)

@@ -23,7 +23,7 @@ class NodePlan(NamedTuple):
         unmanaged_count: The number of its nodes on which pods that mcs does not manage are in the
             way. Such pods ignore reservations, so these nodes are less likely to drain.
         shortfall: The share of the requests that is not free yet, in millionths, summed over the
-            resources. The share that the limits of the source do not admit yet counts too.
+            resources. The share that would exceed the source's resource limits counts too.
         nodes: The nodes and the requests to reserve on them.
         blocked: The nodes that lack room, or in whose cluster the source is too close to a limit.
         awaits_limit: Whether the source is too close to a limit in any of the clusters.
@@ -48,9 +48,10 @@ def evaluate_nodes(
     nodes: Sequence[ReservedNode],
     stalled: Collection[NodeId],
 ) -> NodePlan:
-    """Measure how far some existing nodes are from having room for the pods of a source."""
+    """Measure how far `nodes` are from having room for the requests that `source` would reserve."""
     over_limit = _compute_excess_over_limits(evaluator, source, nodes)
-    # A limit applies to the whole cluster, so it would stall any other node there too.
+    # A source's limit applies to the whole cluster. If the limit is exceeded in a cluster where a
+    # reservation has stalled, other nodes would not help, so they count as stalled too.
     stalled_clusters = over_limit.keys() & {cluster for cluster, _ in stalled}
     lacks, blocked, unmanaged_count = list(over_limit.values()), [], 0
     for node in nodes:

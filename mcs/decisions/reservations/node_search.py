@@ -3,8 +3,8 @@
 A node qualifies if the pods would fit once it was drained (see `capacity.drained`). Each node gets
 as many of the pods as it can hold, so that a gang reserves few nodes.
 
-In a large federation, a search examines only some of the clusters. It begins with another cluster
-after each tick of the reservation clock.
+In a large federation, a search examines only some of the clusters. The starting cluster rotates
+over time (see `get_tick_s`), so that every cluster is eventually examined.
 """
 
 from __future__ import annotations
@@ -32,23 +32,23 @@ from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.state import State
 
 MAX_EXAMINED_NODES: Final = 5000
-"""The number of nodes after which a search that has a result examines no further cluster."""
+"""The number of examined nodes after which a search stops, if it has found nodes to reserve."""
 
 MAX_NODES_WITHOUT_RESULT: Final = 20_000
-"""The number of nodes after which a search for nodes in a single cluster gives up."""
+"""The number of examined nodes after which a search gives up, unless the pods may span clusters."""
 
 MAX_RESERVED_NODES: Final = 1000
-"""The most nodes of one reservation."""
+"""The maximum number of nodes in one reservation."""
 
 COMPETING_PERCENT: Final = 4
-"""The percentage of one kind of node that several reservations may hold together.
+"""The percentage of a pod's suitable nodes that several reservations may hold together.
 
 Reserved capacity is idle, so a small fleet serves one reservation at a time.
 """
 
 
 class NodeSearch:
-    """The search for the nodes of one pod or gang.
+    """The search for the nodes to reserve for one pod or gang.
 
     Args:
         state: The scheduler's state.
@@ -103,13 +103,13 @@ class NodeSearch:
         return best
 
     def evaluate(self, nodes: Sequence[ReservedNode], stalled: Collection[NodeId]) -> NodePlan:
-        """Measure how far some usable nodes are from having room for their reserved requests."""
+        """Measure how far `nodes` are from having room for their reserved requests."""
         return evaluate_nodes(self._state, self._evaluator, self._source, nodes, stalled)
 
     def is_still_usable(self, nodes: Sequence[ReservedNode]) -> bool:
         """Return whether the pods may keep all of their reserved nodes, and would fit on them.
 
-        This is true for every result of `find_best_plan`, so a reservation cannot move in circles.
+        Newly chosen nodes always pass this check. Otherwise, a reservation could move endlessly.
         """
         clusters = {node.cluster for node in nodes}
         if len(nodes) > self.max_nodes or not clusters <= self._fit.shapes.keys():
@@ -207,7 +207,7 @@ class NodeSearch:
     def _plan_across_clusters(
         self, clusters: Sequence[str], kept: Collection[NodeId], stalled: Collection[NodeId]
     ) -> NodePlan | None:
-        """Find nodes in the first clusters, and examine twice as many nodes after each failure."""
+        """Find nodes for a gang that may span clusters, doubling the searched nodes on failure."""
         if not self._fit.fits_when_empty(clusters):
             return None
         plan, examined, limit = None, 0, MAX_EXAMINED_NODES
@@ -226,7 +226,8 @@ class NodeSearch:
             return None
         counts = self._demand.counts
         options = {pods: self._fit.count_when_drained(pods, clusters) for pods in counts}
-        # These are the two orders in which `gang_placement` tries the classes of a mixed gang.
+        # Try the classes of a mixed gang in the same two orders as `gang_placement`: by the number
+        # of pods that would fit, and by that number per member.
         by_options = sorted(counts, key=options.__getitem__)
         by_spare_room = sorted(by_options, key=lambda pods: options[pods] / counts[pods])
         for order in dict.fromkeys(map(tuple, (by_spare_room, by_options))):
@@ -273,7 +274,7 @@ def count_reservable_nodes(state: State, cluster: str, taken_count: int) -> int:
     """Return how many nodes of a cluster may be reserved, in addition to `taken_count` nodes.
 
     The first reservation in a cluster may use the whole share that the cluster allows, because a
-    large gang would starve otherwise. Further reservations must leave half of the nodes alone.
+    large gang would starve otherwise. Further reservations must leave half of the nodes unreserved.
     """
     count = len(state.inventory.nodes.get(cluster, ()))
     member = state.membership.members.get(cluster)

@@ -19,7 +19,7 @@ In a long queue, a pod searches for nodes only during the periodic review of its
 `queue.reviews`). With the default policy, that review takes place about once a minute.
 
 Some pods never end, and mcs cannot tell them from pods that run for long. A reservation that stalls
-therefore gives up its nodes, and its patience doubles after every second stall. It thus
+therefore gives up its nodes, and its timeout doubles after every second stall. The reservation thus
 eventually waits long enough for any pod that does end.
 """
 
@@ -50,7 +50,7 @@ from mcs.projections.state import State
 from mcs.quantities import MAX_AMOUNT
 
 MAX_RESERVATIONS: Final = 32
-"""The most reservations in the federation, which bounds the work of a cycle."""
+"""The maximum number of reservations in the federation, which bounds the work of a cycle."""
 
 MIN_PATIENCE_S: Final = 60
 """The shortest time for which a reservation waits for a pod to end."""
@@ -60,7 +60,7 @@ MAX_KNOWN_WAIT_S: Final = 86_400
 
 _STALLS_PER_DOUBLING: Final = 2
 _STALLS_PER_PAUSE: Final = 4
-"""A pod pauses this often even if it could try other nodes, so that other pods get their turn."""
+"""The number of stalls after which a pod must pause reserving, so that other pods can reserve."""
 _SUCCESSORS: Final = 4
 """The number of pods that may try to reserve nodes as soon as another reservation ends."""
 
@@ -68,7 +68,10 @@ _SEARCHES_PER_NAMESPACE: Final = 8
 _MAX_DOUBLINGS: Final = 20
 _MAX_STALLED_NODES: Final = 256
 _MAX_NODES_TO_CHANGE_AT_ONCE: Final = 16
-"""A larger reservation changes at most once per tick, because each change lists all nodes."""
+"""The node count above which a reservation changes at most once per tick (see `get_tick_s`).
+
+Each change writes all reserved nodes to the event log.
+"""
 
 
 class ReservationPlanner:
@@ -95,7 +98,7 @@ class ReservationPlanner:
         self._evaluator = evaluator
         self._held = evaluator.reserved.held
         self._now_s = get_reservation_time_s(state)
-        # The holders that have not had their turn yet, with the head of the queue at the end.
+        # The holders whose reservations this cycle has not checked yet, in reverse queue order.
         self._unreviewed = sorted(
             ((each.rank, uid) for uid, each in self._held.items()), reverse=True
         )
@@ -112,9 +115,10 @@ class ReservationPlanner:
         return get_review_window(self._state, get_tick_s(self._state))
 
     def keep_skipped_holder(self, until: Rank | None) -> Rank | None:
-        """Keep the reservation of the next unreviewed holder that is ahead of the rank `until`.
+        """Keep or release the reservation of the next holder that the cycle has skipped.
 
-        Such a holder loses its nodes only to the pods ahead of it, or if its source is unavailable.
+        Only holders ahead of the queue position `until` are considered. A skipped holder loses its
+        nodes only to the pods ahead of it, or if its source is unavailable.
 
         Returns:
             The rank of that holder, or None if there is no such holder.
@@ -139,11 +143,12 @@ class ReservationPlanner:
         while self.keep_skipped_holder(None):
             pass
         for uid, held in list(self._held.items()) if is_complete else ():
-            # An older pod of the holder's class or gang hides this holder, so the reservation
-            # would never be reviewed.
+            # Release an overdue reservation if the cycle did not try its holder. An older pod of
+            # the same class or gang is tried instead, so the reservation would never be reviewed.
             if uid not in self._tried and self._now_s >= held.event.review_at_s:
                 self._record(held.holder, _build_loss_of_nodes(held.event))
-        # If only some of the decisions fit into the cycle, no node may be left with two holders.
+        # Put releases first, so that no node has two holders if the cycle's size limit cuts off the
+        # later decisions.
         return sorted(self._decisions.values(), key=lambda each: isinstance(each, NodesReserved))
 
     def note_placed(self, places: dict[str, NodeChoice]) -> None:
@@ -209,7 +214,7 @@ class ReservationPlanner:
     def _decide(
         self, proxy: Proxy, current: NodesReserved | None, search: NodeSearch
     ) -> NodesReserved | NodesReleased | None:
-        """Return the pod's reservation from now on, which can be the current one."""
+        """Return the pod's current or new reservation, a release, or None if no nodes qualify."""
         if current is None:
             stalls, stalled = proxy.reservation_stalls, proxy.stalled_nodes
             plan = search.find_best_plan((), stalled)
@@ -223,7 +228,8 @@ class ReservationPlanner:
         if is_from_this_tick and is_large:
             return current
         present = search.evaluate(current.nodes, stalled)
-        # Pods that end before the known start raise the shortfall, but are no reason to move.
+        # Backfilled pods use the reserved nodes, but end before the holder is due to start. The
+        # capacity that they take is therefore no reason to move the reservation.
         has_known_start = self._now_s < current.start_by_s
         to_beat = (
             min(present.shortfall, current.shortfall) if has_known_start else present.shortfall
@@ -355,6 +361,6 @@ class ReservationPlanner:
 
 
 def _build_loss_of_nodes(event: NodesReserved) -> NodesReleased:
-    """Release the nodes of a pod that still waits, and keep what it has learned from stalls."""
+    """Release the nodes of a pod that still waits, and keep its record of stalled reservations."""
     released = build_nodes_released(event, ReleaseCause.UNAVAILABLE)
     return msgspec.structs.replace(released, stalls=event.stalls, stalled_nodes=event.stalled_nodes)

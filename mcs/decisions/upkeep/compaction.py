@@ -33,11 +33,14 @@ from mcs.projections.placement import Placement
 from mcs.projections.state import State
 
 MAX_PLACEMENTS: Final = 500
-"""The most placements that one cycle restates, which takes about 10 ms."""
+"""The maximum number of placements that one cycle writes again, which takes about 10 ms."""
 MAX_RELEASES: Final = 1000
-"""The most releases that are repeated. Agents apply releases at once, so few are pending."""
+"""The maximum number of proxy releases that a compaction writes again.
+
+Agents apply releases at once, so few are pending.
+"""
 _MAX_RELEASE_BYTES: Final = 2048
-"""The size of the largest release that is repeated.
+"""The maximum size of a proxy release that a compaction writes again.
 
 The release of a real pod is always smaller. Without this limit, a few huge releases could keep a
 compaction from starting.
