@@ -70,14 +70,20 @@ def measure_cycles(fleet: InMemoryFleet, ends: int) -> CycleCosts:
     )
 
 
-def main() -> None:
-    """Fill and measure the fleet that the command line describes."""
-    clusters, nodes, backlog, ends = map(int, sys.argv[1:])
-    fleet = InMemoryFleet(FleetSize(clusters, nodes, backlog))
+def create_full_fleet(size: FleetSize) -> InMemoryFleet:
+    """Create a fleet, and run the cycles that fill it."""
+    fleet = InMemoryFleet(size)
     fleet.fill()
     # A garbage collection during a measured cycle would otherwise scan the generator's objects too.
     gc.collect()
     gc.freeze()
+    return fleet
+
+
+def main() -> None:
+    """Fill and measure the fleet that the command line describes."""
+    clusters, nodes, backlog, ends = map(int, sys.argv[1:])
+    fleet = create_full_fleet(FleetSize(clusters, nodes, backlog))
     print(msgspec.json.encode(measure_cycles(fleet, ends)).decode())
 
 

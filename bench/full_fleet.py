@@ -11,7 +11,8 @@
 
 The floor (baseline) of `cycles` is the same fleet with the scheduler of commit 202b983. A result
 has no floor if Git does not have that commit, or if its scheduler needs more than `--limit-s`
-seconds for the fleet. `--baseline ""` skips the comparison.
+seconds for the fleet. `--baseline ""` skips the comparison. A second pass compares the larger
+fleets with the basic fleet.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from bench.fleet_cycles import CycleCosts
+from bench.fleet_cycles import CycleCosts, create_full_fleet
 from bench.fleet_generator import FleetSize
 from bench.fleet_standby import measure_with_standby
 from bench.report import Report, median, parse_arguments, print_progress
@@ -131,28 +132,33 @@ def measure_baseline(tree: Path | None, case: FleetCase, limit_s: float) -> Cycl
 def report_cycles(
     report: Report, cases: dict[str, FleetCase], baseline: Path | None, limit_s: float
 ) -> None:
-    """Report the costs of each fleet, and their growth compared with the basic fleet."""
+    """Report the costs of each fleet, with the earlier scheduler as the floor."""
     # The results are CPU times, so two processes can measure at once.
     with ThreadPoolExecutor(2) as pool:
         current, earlier = {}, {}
         for name, case in cases.items():
             earlier[name] = pool.submit(measure_baseline, baseline, case, limit_s)
             current[name] = pool.submit(measure_tree, _ROOT, case.size, case.ends)
-        basic, basic_floor = current["basic"].result(), earlier["basic"].result()
         for name, case in cases.items():
             costs, floor = current[name].result(), earlier[name].result()
             for result, field, unit in _RESULTS:
                 floor_value = getattr(floor, field) if floor else None
                 report.add(f"{case.size}: {result}", getattr(costs, field), unit, floor_value)
-            if name != "basic":
-                report.add(
-                    f"ten times the {name}: growth of a cycle",
-                    costs.after_end_ms / basic.after_end_ms,
-                    "times",
-                    floor.after_end_ms / basic_floor.after_end_ms
-                    if floor and basic_floor
-                    else None,
-                )
+
+
+def report_growth(report: Report, cases: dict[str, FleetCase]) -> None:
+    """Report the duration of a cycle in each larger fleet, with the basic fleet as the floor."""
+    fleets = {name: create_full_fleet(case.size) for name, case in cases.items()}
+    durations_ms: dict[str, list[float]] = {name: [] for name in fleets}
+    # The fleets take turns, so that a change in the machine's speed affects all of them alike.
+    for _ in range(cases["basic"].ends):
+        for name, fleet in fleets.items():
+            durations_ms[name].append(1000 * fleet.end_pod_and_run_cycles()[0].total_s)
+    basic_ms = median(durations_ms.pop("basic"))
+    for name, values in durations_ms.items():
+        report.add(
+            f"ten times the {name}: cycle after one pod ends", median(values), "ms", basic_ms
+        )
 
 
 def report_standby(report: Report, size: FleetSize, seconds: int) -> None:
@@ -178,6 +184,7 @@ def main() -> None:
         with tempfile.TemporaryDirectory(prefix="mcs-baseline-") as folder:
             is_exported = options.baseline and export_baseline(options.baseline, Path(folder))
             report_cycles(report, cases, Path(folder) if is_exported else None, options.limit_s)
+        report_growth(report, cases)
     if options.only != "cycles":
         report_standby(report, cases["clusters"].size, 5 if options.short else 30)
     report.show()

@@ -51,16 +51,6 @@ TABLES: Final = {
         PageRow(
             "Cycle after heartbeats only, median", "full_fleet", f"{_FULL}: cycle after heartbeats"
         ),
-        PageRow(
-            "Growth of a cycle with ten times the backlog",
-            "full_fleet",
-            "ten times the backlog: growth of a cycle",
-        ),
-        PageRow(
-            "Growth of a cycle with ten times the nodes",
-            "full_fleet",
-            "ten times the nodes: growth of a cycle",
-        ),
         PageRow("Cycle with 100 clusters, p99", "full_fleet", f"{_MANY_CLUSTERS}: cycle, p99"),
         PageRow(
             "Two scheduler processes with 100 clusters",
@@ -72,6 +62,12 @@ TABLES: Final = {
             "full_fleet",
             "10 x 100 nodes, backlog 100,000: log for one ended pod",
         ),
+    ),
+    "fleet_growth": tuple(
+        PageRow(
+            f"Ten times the {name}", "full_fleet", f"ten times the {name}: cycle after one pod ends"
+        )
+        for name in ("backlog", "nodes", "clusters")
     ),
     "memory": (
         PageRow(_SMALL, "scale", "memory, highest, small"),
