@@ -90,7 +90,7 @@ class ChangeTracker:
             self._has_victims[each] = evaluator.running.get_preemptible(each).has_victims.copy()
 
     def wake(self, refusals: Iterable[Refusal]) -> list[EquivalenceClass]:
-        """Mark for a retry, and return, the classes of `refusals` and of their groups."""
+        """Wake refused classes and all other classes of the same pod groups, and return them."""
         classes = [each.pods for refusal in refusals for each in self.lot.list_siblings(refusal)]
         self.lot.awake.update(classes)
         return classes

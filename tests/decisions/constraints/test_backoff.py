@@ -90,7 +90,7 @@ def test_the_source_gets_a_turn_between_two_retries(world):
     assert [each.target for each in world.cycle()] == ["c2"]
 
 
-def test_a_detour_never_lasts_longer_than_sixteen_times_the_first_time_limit(world):
+def test_the_start_timeout_in_a_target_doubles_after_each_failure_at_most_four_times(world):
     placed = submit(world, cpu=5000, may_stay=True)
     for timeout_s in 30, 60, 120, 240, 480, 480:
         fail_to_start(world, placed, timeout_s)

@@ -329,7 +329,7 @@ def test_a_group_of_size_1_that_is_stuck_in_the_only_other_cluster_returns_to_it
     assert world.place() == {"a0": "c1"}
 
 
-def test_a_group_of_size_1_reaches_its_source_only_after_grow_after():
+def test_a_group_of_size_1_is_placed_in_its_full_source_only_after_the_scale_up_delay():
     world = GangWorld(0, 0, grow_after_s=20)
     world.create("a0", size=1, may_stay=True, created="2023-11-14T22:13:20Z")
     assert world.place() == {}

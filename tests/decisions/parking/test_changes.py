@@ -150,7 +150,7 @@ def test_a_cycle_that_ends_early_leaves_the_changed_nodes_to_the_next_cycle(monk
     assert [fleet.place(), fleet.place()] == [["a"], ["b"]]
 
 
-def test_a_trimmed_log_of_node_changes_wakes_a_pod(monkeypatch):
+def test_freed_capacity_is_used_even_if_too_many_nodes_changed_to_record_them_all(monkeypatch):
     monkeypatch.setattr(changes, "_RETAINED_CHANGES", 1)
     small = [node(f"small-{n}", cpu=1) for n in range(3)]
     fleet = Fleet(*FULL, *small)
