@@ -51,7 +51,7 @@ class ActiveQueue:
             following = iter(pods.orders)
             key = next(following)
             if not self.has_passed(rank := self._get_rank(key)):
-                heapq.heappush(self._turns, (*rank, Turn(rank, key[2], pods, following)))
+                self._push(Turn(rank, key[2], pods, following))
 
     def get_next_rank(self) -> Rank | None:
         """Return the queue position of the next pod, or None if the queue is empty."""
@@ -80,9 +80,11 @@ class ActiveQueue:
         """Add the pod that follows a placed pod in its equivalence class."""
         key = next(turn.following, None)
         if key is not None:
-            rank = self._get_rank(key)
-            heapq.heappush(self._turns, (*rank, Turn(rank, key[2], turn.pods, turn.following)))
+            self._push(Turn(self._get_rank(key), key[2], turn.pods, turn.following))
 
     def requeue(self, turn: Turn) -> None:
         """Put a pod back into the queue because the cycle has postponed it."""
+        self._push(turn)
+
+    def _push(self, turn: Turn) -> None:
         heapq.heappush(self._turns, (*turn.rank, turn))
