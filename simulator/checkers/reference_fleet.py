@@ -210,7 +210,10 @@ class ReferenceFleet:
     def count_within_limits(
         self, pod: ReportedPod, target: str, reservations: Iterable[NodesReserved] = ()
     ) -> int:
-        """Count how many more such pods fit a source's limits, treating `reservations` as used."""
+        """Count how many more copies of `pod` the target's limits allow for the pod's source.
+
+        The resources in `reservations` count as used.
+        """
         if target == pod.source or not self._limits.get(target):
             return DEFAULT_MAX_PODS
         left, placed = Counter(self._limits[target]), self.reference.placed

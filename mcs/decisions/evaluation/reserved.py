@@ -251,9 +251,9 @@ class ReservedCapacity:
     ) -> VerdictsByCluster:
         """Return the verdicts to record, with `reserved` set where a reservation blocks the pods.
 
-        If many pods wait, the flag is newly set only for the source, because each change costs an
-        event for each waiting class. The flag for the source keeps the source's own scheduler from
-        binding the pod. For other clusters, it only informs users.
+        In the source cluster's verdict, `reserved` keeps that cluster's scheduler from binding the
+        pod. In other verdicts, the flag only informs users. Each change of the flag costs one event
+        per class, so in a long queue, the flag is added only to the source cluster's verdict.
 
         Args:
             proxy: The first pod that gets these verdicts.

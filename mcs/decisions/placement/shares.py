@@ -51,8 +51,8 @@ class NamespaceShares:
         # The summed requests of the postponed pods, and of the pods that were placed before them
         # although they are further back in the queue.
         self._demand: Counter[str] = Counter()
-        # For each resource, the free amount that any one postponed class could use at least. For a
-        # single class, that amount is its request times the number of its pods that fit.
+        # A class can use its request times the number of its pods that fit. For each resource,
+        # this is the smallest such amount among the postponed classes.
         self._room: dict[str, int] = {}
 
     def charge(self, pods: EquivalenceClass, size: int) -> None:
