@@ -6,7 +6,7 @@ from enum import StrEnum
 from typing import Final
 
 from mcs.events.event import Count, Event, EventPart
-from mcs.events.groups import GangFailure, GangStart
+from mcs.events.groups import GangFailure, GangStart, GroupRecovery
 from mcs.events.observations import DelegateObserved, End
 
 
@@ -17,7 +17,8 @@ class Exclusion(StrEnum):
 
     Attributes:
         PINNED_ELSEWHERE: The pod is pinned to another cluster, which the detail names.
-        GROUP_ELSEWHERE: The pod's group runs in another cluster, which the detail names.
+        GROUP_ELSEWHERE: The pod's group runs in another cluster, which the detail names. Without a
+            detail, the pod's source is too small for the group, and so are all other clusters.
         VIRTUAL_NODE_CORDONED: The cluster's virtual node is cordoned in the pod's source.
         BACKOFF: The cluster is backed off. The detail says why the last attempt failed.
         NAMESPACE_NOT_ENABLED: The namespace is not labeled for mcs. The detail is its name.
@@ -114,10 +115,13 @@ class Excluded(
         reason: The filter that excludes the cluster.
         detail: Text that depends on the reason (see `Exclusion`). `mcs verify` recomputes it byte
             for byte, so its wording must not change.
+        is_firm: For `GROUP_ELSEWHERE`, whether the pod must stay out of its source for as long as
+            this verdict holds. Otherwise, the agent lets the pod start there after a time limit.
     """
 
     reason: Exclusion
     detail: str = ""
+    is_firm: bool = False
 
 
 class GroupTooLarge(
@@ -173,6 +177,8 @@ class Policy(EventPart, frozen=True, kw_only=True):
         compact_every_s: The interval of compactions by the NATS server's clock, or 0 for never.
         reserve_after_s: The age, by the NATS server's clock, at which a waiting pod may reserve
             nodes, or 0 for never.
+        restart_after_s: The time after which a pod group that runs only in part restarts in a
+            cluster that fits the whole group, or 0 for never.
     """
 
     score: str = "most-replicas"
@@ -187,6 +193,7 @@ class Policy(EventPart, frozen=True, kw_only=True):
     cycle_frames: Count = 256
     compact_every_s: Count = 86_400
     reserve_after_s: Count = 0
+    restart_after_s: Count = 60
 
 
 DEFAULT_POLICY: Final = Policy(score="auto", reserve_after_s=1800)
@@ -299,11 +306,13 @@ class PodDeferred(ProxyDecision, tag="pod.deferred", frozen=True, kw_only=True):
         group: The reason why the pod's group cannot be placed in any cluster, if that is the cause.
         equivalence_class: If set, the reasons also apply to all other waiting pods whose last
             deferral had the same value.
+        recovery: The progress of the pod's group, if that group runs only in part.
     """
 
     reasons: dict[str, Verdict] = {}
     group: GroupVerdict | None = None
     equivalence_class: str = ""
+    recovery: GroupRecovery | None = None
 
 
 class ReservedNode(EventPart, frozen=True, kw_only=True):

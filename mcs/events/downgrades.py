@@ -138,6 +138,7 @@ DOWNGRADES: Final[dict[int, Callable[[Observation], tuple[Observation, ...]]]] =
     8: _strip_relays,
     9: partial(_strip_added_fields, 9),
     10: partial(_strip_added_fields, 10),
+    13: partial(_strip_added_fields, 13),
 }
 """For each schema version, the function that converts its events to the previous version.
 

@@ -19,7 +19,9 @@ Number = Annotated[int, msgspec.Meta(ge=-MAX_AMOUNT, le=MAX_AMOUNT)]
 """An integer that may be negative, such as a priority."""
 
 _T = TypeVar("_T")
-ADDED_IN_SCHEMA: Final = {schema: msgspec.Meta(extra={"since": schema}) for schema in (7, 8, 9, 10)}
+ADDED_IN_SCHEMA: Final = {
+    schema: msgspec.Meta(extra={"since": schema}) for schema in (7, 8, 9, 10, 13)
+}
 SinceSchema7 = Annotated[_T, ADDED_IN_SCHEMA[7]]
 """A field that schema 7 added. Agents leave the field out while an older scheduler is active."""
 SinceSchema8 = Annotated[_T, ADDED_IN_SCHEMA[8]]
@@ -29,6 +31,8 @@ SinceSchema9 = Annotated[_T, ADDED_IN_SCHEMA[9]]
 
 SinceSchema10 = Annotated[_T, ADDED_IN_SCHEMA[10]]
 """A field that schema 10 added. Agents leave the field out while an older scheduler is active."""
+SinceSchema13 = Annotated[_T, ADDED_IN_SCHEMA[13]]
+"""A field that schema 13 added. Agents leave the field out while an older scheduler is active."""
 
 
 class Event(

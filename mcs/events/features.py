@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Annotated, Final, NamedTuple, get_type_hints
 
-SCHEMAS_WITH_NEW_STATE: Final = (4, 5, 7, 8, 9, 12)
+SCHEMAS_WITH_NEW_STATE: Final = (4, 5, 7, 8, 9, 12, 13)
 """The schema versions whose events produce a state that an older scheduler cannot compute."""
 
 
@@ -40,6 +40,7 @@ class SchemaFeatures(NamedTuple):
         shared_constraints: Frames and the state hold equal large constraints only once.
         shared_reasons: A deferral applies to all pods of an equivalence class.
         topology_everywhere: Topology rules also apply to inferred groups and to relocation.
+        group_recovery: A group that runs only in part restarts in a cluster where it fits.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -64,6 +65,7 @@ class SchemaFeatures(NamedTuple):
     shared_constraints: Annotated[bool, 12]
     shared_reasons: Annotated[bool, 12]
     topology_everywhere: Annotated[bool, 12]
+    group_recovery: Annotated[bool, 13]
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

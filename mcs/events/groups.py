@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
-from mcs.events.event import Count, EventPart, SinceSchema7, SinceSchema8
+from enum import StrEnum
+from typing import Final
+
+from mcs.events.event import Count, EventPart, SinceSchema7, SinceSchema8, SinceSchema13
+
+ALWAYS_REPLACED: Final = 1_000_000
+"""The value of `Group.retries` for a controller that replaces any number of evicted pods."""
 
 
 class Group(EventPart, frozen=True, kw_only=True):
@@ -20,6 +26,11 @@ class Group(EventPart, frozen=True, kw_only=True):
         expected: The number of pods that the workload of an inferred group states, or 0.
         expected_requests: The requests of the expected pods, if they differ from this member's.
         parent: The UID of the remote pod that owns this member, and whose cluster it follows.
+        workload: The object that manages this member, as kubectl names it, such as `job/training`
+            or `deployment/web`. It is "" for a bare pod.
+        revision: The version of the pod template, if the workload replaces its pods in rollouts.
+        retries: How many more pods of the workload can be evicted, and are certain to be replaced.
+        elastic: Whether the workload keeps working while members are missing, as Ray and Spark do.
     """
 
     name: str
@@ -31,6 +42,10 @@ class Group(EventPart, frozen=True, kw_only=True):
     expected: SinceSchema8[Count] = 0
     expected_requests: SinceSchema8[dict[str, Count]] = {}
     parent: SinceSchema8[str] = ""
+    workload: SinceSchema13[str] = ""
+    revision: SinceSchema13[str] = ""
+    retries: SinceSchema13[Count] = 0
+    elastic: SinceSchema13[bool] = False
 
     @property
     def owner_kind(self) -> str:
@@ -64,3 +79,67 @@ class GangFailure(EventPart, frozen=True, kw_only=True):
 
     problem: str
     evicts: bool = False
+
+
+class GroupState(StrEnum):
+    """The state of one run of a pod group (see `mcs.decisions.groups.group_states`).
+
+    Attributes:
+        GATHERING: No member runs, and further members have to be created first.
+        WAITING: No member runs, and the group waits for a cluster that fits it.
+        STARTING: All members are placed, and some have not started yet.
+        RUNNING: All members have started.
+        DEGRADED: Some members run, and another member cannot start in their cluster.
+        BLOCKED: The group is degraded, and only a person can change that.
+        RESTARTING: All members are being evicted, so that their replacements start together.
+        MOVING: New members go to another cluster, and the old members are evicted in turn.
+        FINISHED: All members have ended.
+    """
+
+    GATHERING = "gathering"
+    WAITING = "waiting"
+    STARTING = "starting"
+    RUNNING = "running"
+    DEGRADED = "degraded"
+    BLOCKED = "blocked"
+    RESTARTING = "restarting"
+    MOVING = "moving"
+    FINISHED = "finished"
+
+
+class GroupObstacle(StrEnum):
+    """The reason why only a person can complete a group that runs in part.
+
+    Attributes:
+        NOT_REPLACED: No controller is known to replace the running members.
+        RETRY_LIMIT: The evictions would make a Job exceed its retry limit.
+        STILL_WORKING: The running members make progress, which a restart would discard.
+        EVICTION_DENIED: The evictions are overdue, usually because of a PodDisruptionBudget.
+        DISABLED: The policy allows no restarts.
+    """
+
+    NOT_REPLACED = "not-replaced"
+    RETRY_LIMIT = "retry-limit"
+    STILL_WORKING = "still-working"
+    EVICTION_DENIED = "eviction-denied"
+    DISABLED = "disabled"
+
+
+class GroupRecovery(EventPart, frozen=True, kw_only=True):
+    """The progress of a group that runs only in part.
+
+    Attributes:
+        state: `DEGRADED`, `BLOCKED`, `RESTARTING` or `MOVING`.
+        target: The cluster that can run the whole group, if there is one.
+        obstacle: The reason why a person has to act, if that is the case.
+        pods: The names of the first members that are in the way, if there is an obstacle.
+        count: The number of members that have to leave their cluster.
+        workload: The `Group.workload` that the obstacle concerns.
+    """
+
+    state: GroupState
+    target: str = ""
+    obstacle: GroupObstacle | None = None
+    pods: tuple[str, ...] = ()
+    count: Count = 0
+    workload: str = ""
