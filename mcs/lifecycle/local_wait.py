@@ -104,8 +104,8 @@ class WaitView(msgspec.Struct, frozen=True, kw_only=True):
         awaits_node: Whether the source's autoscaler is adding a node for the pod.
         refusal: The status of the last delegate that a kubelet rejected for good, if any.
         exhausted: The clusters that need no further attempt (see `exhausts_cluster`).
-        has_scheduler: Whether a scheduler is active. This is checked only for a pod that is behind
-            a reservation (see `is_behind_reservation`).
+        has_scheduler: Whether a scheduler is active. This is checked only while
+            `is_kept_out_by_scheduler` is true for the pod.
         unreserved_s: The time since the pod was last behind a reservation.
     """
 
@@ -231,7 +231,7 @@ def _fail_if_refused(view: WaitView, keys: Keys) -> WaitStep | None:
     if deferred is None or refusal is None or deferred.group is not None or view.awaits_node:
         return None
     waits = _may_wait_locally(view, deferred)
-    if waits and _find_group_cluster(view, deferred):
+    if waits and _find_group_cluster(view, deferred) is not None:
         # The verdict does not show whether the source could run the pod, so the source must try.
         return None
     # The source stays a candidate after a failed attempt, because its scheduler keeps trying.
@@ -280,7 +280,8 @@ def _wait_or_hold(view: WaitView, keys: Keys) -> WaitStep | None:
         # This verdict stems from a restart of the agent, and can hide that the source is cordoned.
         deferred = None
     follows_s = _get_time_left_to_follow_s(view, deferred)
-    if is_behind_reservation(deferred, view.source) and (view.has_scheduler or not view.falls_back):
+    obeys_scheduler = view.has_scheduler or not view.falls_back
+    if obeys_scheduler and is_kept_out_by_scheduler(deferred, view.source):
         # A gate is better than a hold, because only a gated pod can still get a node affinity.
         return HoldPod(_format_idle_hold(pod)) if _is_waiting_locally(pod, keys) else None
     if _is_waiting_locally(pod, keys):
@@ -300,23 +301,32 @@ def _wait_or_hold(view: WaitView, keys: Keys) -> WaitStep | None:
     return _after(max(delays_s), WaitLocally())
 
 
-def is_behind_reservation(deferred: PodDeferred | None, source: str) -> bool:
-    """Return whether a pod's source could bind the pod to a node that another pod has reserved."""
+def is_kept_out_by_scheduler(deferred: PodDeferred | None, source: str) -> bool:
+    """Return whether a pod must stay out of its source until the scheduler changes its verdict.
+
+    The pod could otherwise take a node that another pod has reserved, or tie its group to a source
+    that cannot run the other members.
+    """
     verdict = deferred.reasons.get(source) if deferred is not None else None
+    if isinstance(verdict, Excluded):
+        return verdict.is_firm
     return isinstance(verdict, Insufficient | GroupTooLarge) and verdict.reserved
 
 
-def _find_group_cluster(view: WaitView, deferred: PodDeferred) -> str:
-    """Return the other cluster in which a pod's group runs or should run, or else ""."""
+def _find_group_cluster(view: WaitView, deferred: PodDeferred) -> str | None:
+    """Return the other cluster to which a pod's group belongs, or None if the group may stay.
+
+    The result is "" if the group does not fit in its source, and has no other cluster yet.
+    """
     verdict = deferred.reasons.get(view.source)
     if isinstance(verdict, Excluded) and verdict.reason is Exclusion.GROUP_ELSEWHERE:
         return verdict.detail
-    return ""
+    return None
 
 
 def _get_time_left_to_follow_s(view: WaitView, deferred: PodDeferred | None) -> float:
     """Return for how much longer a pod must not split its inferred group by starting locally."""
-    if deferred is None or not (cluster := _find_group_cluster(view, deferred)):
+    if deferred is None or (cluster := _find_group_cluster(view, deferred)) is None:
         return 0.0
     limit_s = (
         CANNOT_FOLLOW_S if is_lasting_exclusion(deferred.reasons.get(cluster)) else FOLLOW_GROUP_S

@@ -108,6 +108,8 @@ def format_verdict(verdict: Verdict) -> str:
             feature := _FEATURE_DETAIL.match(detail)
         ):
             return f"the pod {describe_feature(feature[1])}"
+        case Excluded(reason=Exclusion.GROUP_ELSEWHERE, detail=""):
+            return "cannot run the other pods of its group"
         case Excluded(reason=reason, detail=detail):
             words = f"{format_reason(reason)} ({detail})" if detail else format_reason(reason)
             return f"{words}: {_REMEDIES[reason].format(detail)}" if reason in _REMEDIES else words

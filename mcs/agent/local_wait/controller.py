@@ -40,7 +40,7 @@ from mcs.lifecycle.local_wait import (
     WaitView,
     exhausts_cluster,
     is_allowed_in_source,
-    is_behind_reservation,
+    is_kept_out_by_scheduler,
     reconcile_local_wait,
 )
 from mcs.lifecycle.proxy_reconciler import FinishProxy, ProxyView
@@ -267,7 +267,7 @@ class LocalWaitController:
         the proxy.
         """
         uid, now_s = log.proxy.metadata.uid, self._clock.monotonic()
-        if is_behind_reservation(log.deferred, self._context.name):
+        if is_kept_out_by_scheduler(log.deferred, self._context.name):
             self._scheduler.add_pod(uid)
         elif self._scheduler.remove_pod(uid):
             self._unreserved_since_s[uid] = now_s
