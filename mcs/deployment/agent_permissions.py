@@ -29,6 +29,7 @@ from mcs.kubernetes.nodes.virtual_nodes import AUTHENTICATION_CONFIG_MAP
 from mcs.kubernetes.objects.claim_templates import CLAIM_TEMPLATES
 from mcs.kubernetes.objects.cluster_profiles import CLUSTER_PROFILES
 from mcs.kubernetes.objects.devices import DEVICE_KINDS
+from mcs.kubernetes.objects.jobs import JOB_SETS, JOBS
 from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE, TASK_RESULTS
 from mcs.kubernetes.objects.tenancy import get_tenancy_policy_kind
@@ -302,6 +303,17 @@ PERMISSIONS: Final = (
         ["get"],
         "report that a pod refers to a missing claim",
         roles=[SOURCE],
+    ),
+    *(
+        Permission(
+            PermissionScope.OPTED_IN,
+            [kind.plural],
+            ["get"],
+            f"check that a {kind.name} would replace the evicted members of a pod group",
+            group=kind.group,
+            roles=[SOURCE],
+        )
+        for kind in (JOBS, JOB_SETS)
     ),
     Permission(
         PermissionScope.OPTED_IN,

@@ -41,6 +41,7 @@ from mcs.kubernetes.pods.constraints import (
 from mcs.kubernetes.pods.deadline import compute_deadline_s
 from mcs.kubernetes.pods.delegate_sets import find_workload
 from mcs.kubernetes.pods.inferred_groups import infer_pod_group, spreads_across_clusters
+from mcs.kubernetes.pods.member_workloads import MAX_WORKLOAD_LENGTH, add_workload
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations
 from mcs.kubernetes.pods.platform_keys import is_platform_key
 from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group_leniently
@@ -72,9 +73,6 @@ The limit keeps a single tenant from filling the disk.
 """
 MAX_PROBLEM_LENGTH: Final = 200
 """The maximum length of a proxy's problem text, which the log repeats for each cluster."""
-# A kind has at most 63 characters and a name 253, but the API server does not check this in an
-# owner reference.
-_MAX_WORKLOAD_LENGTH: Final = 63 + 1 + 253
 MAX_USER_LENGTH: Final = 256
 """The maximum length of a user name, which comes from a certificate or an identity provider."""
 
@@ -170,12 +168,12 @@ def observe_proxy(
         created=pod.metadata.creation_timestamp or "",
         priority=pod.spec.priority or 0,
         ended=ended,
-        group=declared_group or infer_pod_group(pod.metadata, {}, keys),
+        group=add_workload(declared_group or infer_pod_group(pod.metadata, {}, keys), pod),
         user=(pod.metadata.annotations or {}).get(keys.creator_annotation, "")[:MAX_USER_LENGTH],
         ungated=ungated,
         local_node=(pod.spec.node_name or "") if ungated else "",
         deadline_s=compute_deadline_s(pod.spec),
-        workload=find_workload(pod.metadata).reference[:_MAX_WORKLOAD_LENGTH],
+        workload=find_workload(pod.metadata).reference[:MAX_WORKLOAD_LENGTH],
     )
     try:
         is_local = find_local_placement(pod, keys) is not None
@@ -203,7 +201,7 @@ def observe_proxy(
                 user.pod.spec, user.pod.admitted_tolerations, rules
             ),
             dependencies=_list_dependencies(pod, user.spec, keys, labels, is_target=is_target),
-            group=add_node_conflict(group, pod, user.spec),
+            group=add_node_conflict(add_workload(group, pod), pod, user.spec),
             pinned_to=_find_pinned_cluster(pod, keys),
             # Another webhook or a queue can add a cluster label to the pod's node selector after
             # the pod was gated. No real node has that label, so the pod then needs a delegate.

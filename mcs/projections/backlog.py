@@ -108,6 +108,7 @@ class ProxyTable:
         can_be_held: bool = False,
         shares_reasons: bool = False,
         share_constraints: bool = False,
+        keeps_member_details: bool = False,
     ) -> None:
         """Add or update a proxy from an agent's report, keeping earlier scheduling decisions."""
         proxy = Proxy(
@@ -139,6 +140,8 @@ class ProxyTable:
         previous = self.proxies.get(event.uid)
         if previous is not None:
             _copy_scheduler_fields(previous, proxy)
+            if keeps_member_details and not (event.digest or event.problem or event.ended):
+                _copy_member_details(previous, proxy)
             self._constraints.release(previous)
         if share_constraints:
             self._constraints.share(proxy)
@@ -387,6 +390,31 @@ class ProxyTable:
         return sorted(
             uid for uid, p in self.proxies.items() if p.source == source and p.resync < resync
         )
+
+
+def _copy_member_details(previous: Proxy, proxy: Proxy) -> None:
+    """Keep the details that the short report of a local pod omits, if the pod is in a group.
+
+    The scheduler needs these details to check whether the whole group fits in another cluster.
+    """
+    group = proxy.group or previous.group
+    if group is None:
+        return
+    if proxy.group is None:
+        # The group was inferred from environment variables, which the agent no longer has. The
+        # agent therefore does not follow the retries of the pod's workload either.
+        proxy.group = msgspec.structs.replace(group, retries=0)
+    elif (known := previous.group) is not None and known.inferred == group.inferred:
+        proxy.group = msgspec.structs.replace(
+            group,
+            name=known.name,
+            conflict=known.conflict,
+            expected_requests=known.expected_requests,
+            expected=group.expected or known.expected,
+        )
+    proxy.digest, proxy.gates, proxy.pinned_to = previous.digest, previous.gates, previous.pinned_to
+    proxy.requests, proxy.constraints = previous.requests, previous.constraints
+    proxy.needs = previous.needs
 
 
 def _copy_scheduler_fields(previous: Proxy, proxy: Proxy) -> None:

@@ -222,6 +222,7 @@ def _observe_proxy(
         can_be_held=features.ungated_pods,
         shares_reasons=features.shared_reasons,
         share_constraints=active.shared_constraints,
+        keeps_member_details=active.group_recovery,
     )
     if run is not None:
         inherit_gang_failures(state, backlog.proxies[event.uid])

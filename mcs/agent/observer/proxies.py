@@ -13,6 +13,7 @@ import msgspec
 
 from mcs.agent.observer.change_filter import ObservationChangeFilter
 from mcs.agent.observer.consent import ConsentReporter
+from mcs.agent.observer.member_jobs import MemberJobTracker
 from mcs.agent.observer.missing_objects import MissingObjectTracker
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.throttle import PerKeyRateLimiter
@@ -66,6 +67,7 @@ class ProxyReporter:
         self.is_awaiting_node: Callable[[str], bool] = lambda _: False
         self.is_target = True
         self.missing = MissingObjectTracker(cluster, clock, self._republish)
+        self.jobs = MemberJobTracker(cluster, clock, self._republish_member)
         self.throttle = PerKeyRateLimiter(clock, self._republish, name="proxy changes")
         self._filter = ObservationChangeFilter(publisher, subjects.PROXY, self.throttle)
         self._keys = keys
@@ -90,6 +92,7 @@ class ProxyReporter:
         if after is None:
             gone = ProxyGone(uid=metadata.uid, namespace=metadata.namespace, name=metadata.name)
             self.missing.forget(metadata.uid)
+            self.jobs.forget(metadata.uid)
             self._filter.forget(metadata.uid, gone)
             self._filter.forget(_make_deletion_key(metadata.uid))
             fields = get_proxy_log_fields(event.pod)
@@ -101,8 +104,7 @@ class ProxyReporter:
         ):
             if before is None and event.role is PodRole.PROXY:
                 self._hold_for_consent(after)
-            old_deadline_s = before.spec.active_deadline_seconds if before else None
-            self._publish(after, new_deadline=old_deadline_s != after.spec.active_deadline_seconds)
+            self._publish(after, even_if_local=before is None or _affects_local_pod(before, after))
 
     def on_node(self, before: Node | None, after: Node | None) -> None:
         """Publish the creation, change or deletion of a virtual node."""
@@ -145,6 +147,8 @@ class ProxyReporter:
 
     def _build_observation(self, pod: Pod) -> ProxyObserved:
         observed = observe_proxy(pod, self._keys, self._labels, is_target=self.is_target)
+        if (group := self.jobs.complete_group(pod, observed.group)) is not observed.group:
+            observed = msgspec.structs.replace(observed, group=group)
         if wants_target_identity(pod, self._keys):
             observed = msgspec.structs.replace(observed, uses_target_identity=True)
         # A member of a declared group is held until it is placed, so it could not use a node that
@@ -177,13 +181,17 @@ class ProxyReporter:
         if pod is not None:
             self._publish(pod)
 
-    def _publish(self, pod: Pod, *, urgent: bool = False, new_deadline: bool = False) -> None:
+    def _republish_member(self, uid: str) -> None:
+        if (pod := self._pods.get(uid)) is not None:
+            self._publish(pod, even_if_local=True)
+
+    def _publish(self, pod: Pod, *, urgent: bool = False, even_if_local: bool = False) -> None:
         uid, name = pod.metadata.uid, get_pod_key(pod)
         # An elected pod that is not a proxy runs locally.
         is_local = uid not in self._pods.proxies
         # After the first report of a local pod, the scheduler needs an update only when the pod's
-        # deadline changes or the pod ends.
-        is_relevant = new_deadline or get_phase(pod).ended
+        # deadline or workload changes, or the pod ends.
+        is_relevant = even_if_local or get_phase(pod).ended
         if is_local and self._filter.was_published(uid) and not is_relevant:
             return
         if not is_local and self._consent and self._consent.is_held(uid, pod.metadata.namespace):
@@ -224,6 +232,14 @@ def _is_pending(pod: Pod) -> bool:
     return not (pod.spec.node_name or ended or pod.metadata.deletion_timestamp)
 
 
+def _affects_local_pod(before: Pod, after: Pod) -> bool:
+    """Return whether an update changes a pod's deadline, or the owner that would replace it."""
+    return (
+        before.spec.active_deadline_seconds != after.spec.active_deadline_seconds
+        or before.metadata.owner_references != after.metadata.owner_references
+    )
+
+
 def _may_differ(before: Pod, after: Pod) -> bool:
     """Return whether a pod update can change the observation of the proxy.
 
@@ -234,6 +250,7 @@ def _may_differ(before: Pod, after: Pod) -> bool:
         before.spec != after.spec
         # The generation also covers fields that `spec` omits, such as `resizePolicy`.
         or old.generation != new.generation
+        or old.owner_references != new.owner_references
         or before.status.phase != after.status.phase
         or (bool(after.spec.readiness_gates) and before.status != after.status)
         or (old.annotations, old.labels) != (new.annotations, new.labels)

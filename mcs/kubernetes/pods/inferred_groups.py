@@ -26,6 +26,8 @@ ELECTED_BY_OWNER: Final = "by-owner"
 """The value of the `elect` annotation on a pod that is elected because a remote pod owns it."""
 
 RAY_CLUSTER: Final = "RayCluster"
+ELASTIC_KINDS: Final = frozenset({RAY_CLUSTER, "Spark", "Pod"})
+"""The kinds of inferred groups that keep working while members are missing."""
 
 _LEADER_WORKER_SET: Final = "leaderworkerset.sigs.k8s.io"
 _IDENTIFYING_LABELS: Final = {

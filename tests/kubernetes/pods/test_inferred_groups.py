@@ -32,7 +32,8 @@ def observe_group(labels=None, annotations=None, owners=(), env=(), **spec):
 
 
 def inferred(name, **fields):
-    return Group(name=name, size=1, inferred=True, **fields)
+    elastic = name.startswith(("RayCluster/", "Spark/", "Pod/"))
+    return Group(name=name, size=1, inferred=True, elastic=elastic, **fields)
 
 
 @pytest.mark.parametrize(
@@ -70,7 +71,7 @@ def test_the_submitter_of_a_ray_job_is_in_the_group_of_its_ray_cluster():
 def test_an_explicit_group_wins():
     explicit = {KEYS.group_annotation: "mine", KEYS.group_size_annotation: "3"}
 
-    assert observe_group(RAY, explicit) == Group(name="mine", size=3)
+    assert observe_group(RAY, explicit) == Group(name="mine", size=3, elastic=True)
 
 
 def test_spread_opts_out():

@@ -256,6 +256,12 @@ rules:
 - apiGroups: ['']
   resources: [persistentvolumeclaims]
   verbs: [get]
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [get]
+- apiGroups: [jobset.x-k8s.io]
+  resources: [jobsets]
+  verbs: [get]
 {{- end }}
 {{- if has "target" .Values.agent.roles }}
 - apiGroups: ['']

@@ -1,0 +1,127 @@
+"""The agent reports the retries that the Job of a group member has left."""
+
+import pytest
+
+from mcs.agent.observer.member_jobs import POLL_S, RECOUNT_S
+from mcs.errors import Forbidden, Unreachable
+from mcs.events.groups import ALWAYS_REPLACED
+from mcs.events.observations import ProxyObserved
+from mcs.kubernetes.objects.jobs import JOB_SETS, JOBS
+from tests.support.members import KEYS
+from tests.support.observer_target import Target
+
+GANG = {KEYS.elect_annotation: "", KEYS.group_annotation: "g", KEYS.group_size_annotation: "2"}
+
+
+class Source(Target):
+    """A source that counts the reads of Jobs, and raises `error` for them if that is set."""
+
+    def __init__(self):
+        super().__init__()
+        self.reads, self.error, get = 0, None, self.cluster.get
+
+        async def count_and_get(kind, name, **options):
+            if kind is JOBS:
+                self.reads += 1
+                if self.error:
+                    raise self.error
+            return await get(kind, name, **options)
+
+        self.cluster.get = count_and_get
+
+    async def create_owner(self, kind=JOBS, owners=(), **spec):
+        manifest = {"metadata": {"name": "train", "ownerReferences": [*owners]}, "spec": spec}
+        uid = (await self.cluster.create(kind, manifest, namespace="default")).metadata.uid
+        reference = {"apiVersion": kind.api, "kind": kind.name, "name": "train", "uid": uid}
+        return [{**reference, "controller": True}]
+
+    async def add_member(self, name, owners, *, is_local=False):
+        if not is_local:
+            return await self.proxy(name, annotations=GANG, ownerReferences=owners)
+        pod = await self.pod(name, annotations=GANG, nodeName="n1")
+        placement = {KEYS.placement_annotation: f"{pod.metadata.uid}.1"}
+        return await self.patch(name, {"annotations": placement, "ownerReferences": owners})
+
+    async def set_limit(self, limit):
+        patch = {"spec": {"backoffLimit": limit}}
+        await self.cluster.patch(JOBS, "train", patch, namespace="default")
+
+    async def get_group_after(self, delay_s):
+        await self.settled()
+        await self.clock.advance(delay_s)
+        await self.settled()
+        return self.published("proxy", ProxyObserved)[-1].group
+
+
+@pytest.mark.parametrize("is_local", [False, True])
+async def test_a_new_backoff_limit_and_the_loss_of_the_owner_are_published(is_local):
+    source = Source()
+    await source.add_member("a", await source.create_owner(backoffLimit=1), is_local=is_local)
+    async with source.running():
+        group = await source.get_group_after(0)
+        assert (group.workload, group.retries) == ("job/train", 1)
+
+        await source.set_limit(9)
+        assert (await source.get_group_after(POLL_S)).retries == 9
+
+        await source.patch("a", {"ownerReferences": None})
+        assert (await source.get_group_after(0)).retries == 0
+
+
+async def test_a_job_is_read_again_soon_after_it_loses_a_pod():
+    source = Source()
+    owners = await source.create_owner()
+    for name in "ab":
+        await source.add_member(name, owners)
+    async with source.running():
+        await source.get_group_after(RECOUNT_S)
+        await source.set_limit(5)
+        await source.status("b", phase="Failed")
+
+        assert (await source.get_group_after(RECOUNT_S)).retries == 5
+
+
+async def test_the_failure_policy_of_a_jobset_counts():
+    source = Source()
+    job_set = await source.create_owner(JOB_SETS, failurePolicy={"maxRestarts": 1})
+    await source.add_member("a", await source.create_owner(owners=job_set, backoffLimit=0))
+    async with source.running():
+        assert (await source.get_group_after(0)).retries == ALWAYS_REPLACED
+
+
+@pytest.mark.parametrize("error", [Forbidden("no"), Unreachable("down")])
+async def test_a_job_that_cannot_be_read_has_no_retries(error):
+    source = Source()
+    await source.add_member("a", await source.create_owner())
+    async with source.running():
+        assert (await source.get_group_after(0)).retries == 6
+        source.error = error
+
+        assert (await source.get_group_after(POLL_S)).retries == 0
+
+
+@pytest.mark.parametrize("change", [{"uid": "older"}, {"name": "gone"}, {"name": "../train"}])
+async def test_a_reference_to_a_job_that_does_not_exist_gives_no_retries(change):
+    source = Source()
+    (owner,) = await source.create_owner()
+    await source.add_member("a", [owner | change])
+    async with source.running():
+        assert (await source.get_group_after(0)).retries == 0
+
+
+async def test_a_job_is_polled_once_for_all_members_and_not_for_other_pods():
+    source = Source()
+    owners = await source.create_owner()
+    await source.proxy("single", ownerReferences=owners)
+    for name in "abc":
+        await source.add_member(name, owners)
+    async with source.running():
+        await source.get_group_after(RECOUNT_S)
+        source.reads = 0
+        await source.get_group_after(POLL_S)
+        assert source.reads == 1
+
+        for name in "abc":
+            await source.status(name, phase="Succeeded")
+        await source.get_group_after(2 * POLL_S)
+        assert source.reads == 1
