@@ -224,6 +224,71 @@ class Probe(Item, frozen=True, kw_only=True):
         return self.pin in {"", cluster} and self.avoid != cluster
 
 
+class GroupWorkload(Item, frozen=True, kw_only=True):
+    """An operation that creates a workload whose pods form a group, and keep running (I16).
+
+    Attributes:
+        cluster: The source cluster.
+        name: The name of the workload and of its group.
+        kind: `Job`, `JobSet`, `StatefulSet`, `Deployment`, `RayCluster`, or `Pod` for bare pods.
+        replicas: The number of pods.
+        size: The declared size of the group, or 0 if mcs has to infer the group.
+        milli: The CPU request of each pod except a Ray head, in millicores.
+        budget: The number of pods that a PodDisruptionBudget lets be unavailable, if there is one.
+        backoff_limit: The number of failed pods that a Job tolerates.
+        finishing: The number of a Job's pods that succeed after a few seconds.
+        cautious: Whether a StatefulSet is `OrderedReady`, or a Deployment has `maxUnavailable: 0`.
+    """
+
+    cluster: str
+    name: str
+    kind: str
+    replicas: int
+    size: int
+    milli: int
+    budget: int | None = None
+    backoff_limit: int = 100
+    finishing: int = 0
+    cautious: bool = False
+
+
+class UpdateGroup(Item, frozen=True, kw_only=True):
+    """An operation that scales a `GroupWorkload`, and changes its pod template if `rolls_out`."""
+
+    name: str
+    replicas: int
+    size: int
+    milli: int
+    rolls_out: bool = True
+
+
+class Disruption(Enum):
+    """An event that affects a member of a group, or the member's node or cluster."""
+
+    LOSE_NODE = "lose-node"
+    PREEMPT = "preempt"
+    CORDON_NODE = "cordon-node"
+    DRAIN_NODE = "drain-node"
+    CORDON_CLUSTER = "cordon-cluster"
+    DRAIN_CLUSTER = "drain-cluster"
+    LOSE_CLUSTER = "lose-cluster"
+    DELETE_POD = "delete-pod"
+    # The finished members are deleted, as after the removal of their node.
+    CLEAN_UP = "clean-up"
+
+
+class DisruptGroup(Item, frozen=True, kw_only=True):
+    """An operation that disrupts the member `number` of a `GroupWorkload`.
+
+    The disruption lasts for `for_s` seconds. If that is 0, it lasts until I16 has been checked.
+    """
+
+    name: str
+    kind: Disruption
+    number: int = 0
+    for_s: float = 0.0
+
+
 class DeletePod(Item, frozen=True, kw_only=True):
     """An operation in which a user deletes an elected pod."""
 
@@ -510,6 +575,9 @@ Operation = (
     | Gang
     | Job
     | Probe
+    | GroupWorkload
+    | UpdateGroup
+    | DisruptGroup
     | DeletePod
     | DeleteDelegate
     | ReleasePod
@@ -557,6 +625,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         reserve_after_s: The age at which a waiting pod may reserve nodes, or 0 for never.
         full_fleet: Whether the run checks the placement rules and the queue order (I14 and I15).
         schema: If not 0, an older event schema whose decision logic the schedulers use.
+        restart_after_s: The time after which a group that runs only in part restarts elsewhere.
     """
 
     seed: int
@@ -573,6 +642,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     reserve_after_s: int = 0
     full_fleet: bool = False
     schema: int = 0
+    restart_after_s: int = 60
 
     @property
     def extra_namespaces(self) -> list[str]:
@@ -582,7 +652,12 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def timings(self) -> Timings:
         """The timeouts and intervals of the run."""
-        return SHORT if self.hidden_rules else ORDINARY
+        return SHORT if self.hidden_rules or self.groups else ORDINARY
+
+    @property
+    def groups(self) -> list[GroupWorkload]:
+        """The workloads for which the run checks I16."""
+        return [item for item in self.workload if isinstance(item, GroupWorkload)]
 
     @property
     def probes(self) -> list[Probe]:

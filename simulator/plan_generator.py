@@ -15,6 +15,7 @@ import msgspec
 from simulator.cluster_plan import ClusterPlan
 from simulator.fault_generator import FaultGenerator, generate_startup_faults
 from simulator.full_fleet_generator import generate_full_fleet_plan
+from simulator.groups_generator import generate_groups_plan
 from simulator.hidden_rules_generator import generate_hidden_rules_plan
 from simulator.hotspots import Hotspots
 from simulator.plan import Fault, Hostile, Plan, StrayDecision
@@ -39,6 +40,9 @@ FIRST_RESERVATIONS_SEED: Final = 30_000_000
 FIRST_FULL_FLEET_SEED: Final = 40_000_000
 """The first seed with a backlog of pods that have topology rules, groups and source limits."""
 
+FIRST_GROUPS_SEED: Final = 50_000_000
+"""The first seed whose pod groups have controllers, and are disrupted while they run."""
+
 # Every 40th seed loses acknowledged messages, and every 25th seed has no faults at all.
 _DATA_LOSS_PERIOD: Final = 40
 _NO_FAULTS_PERIOD: Final = 25
@@ -57,8 +61,11 @@ def generate_plan(seed: int) -> Plan:
     Seeds from `FIRST_HOSTILE_SEED` on produce a small federation with a malicious member. Seeds
     from `FIRST_HIDDEN_RULES_SEED` on produce clusters with rules that mcs does not know instead,
     and seeds from `FIRST_RESERVATIONS_SEED` on produce plans with node reservations. Seeds from
-    `FIRST_FULL_FLEET_SEED` on produce a full fleet with a backlog.
+    `FIRST_FULL_FLEET_SEED` on produce a full fleet with a backlog, and seeds from
+    `FIRST_GROUPS_SEED` on produce disrupted pod groups.
     """
+    if seed >= FIRST_GROUPS_SEED:
+        return generate_groups_plan(seed, _create_random(seed, "groups"))
     if seed >= FIRST_FULL_FLEET_SEED:
         return generate_full_fleet_plan(seed, _create_random(seed, "full fleet"))
     if seed >= FIRST_RESERVATIONS_SEED:

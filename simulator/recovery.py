@@ -64,8 +64,8 @@ async def check_recovery(
         await _wait_for_loss_report(world, losses)
         check_safety(world)
         return
-    if world.plan.hidden_rules:
-        await _check_guarantee(world, users)
+    if world.plan.hidden_rules or world.plan.groups:
+        await (_check_groups if world.plan.groups else _check_guarantee)(world, users)
         checking.cancel()
         _check_no_false_loss(world)
         world.checkers.check_end()
@@ -122,12 +122,24 @@ async def _check_guarantee(world: World, users: Users) -> None:
     while world.guarantee.undecided or users.jobs:  # noqa: ASYNC110 (simulated time)
         await asyncio.sleep(POLL_INTERVAL_S)
     await users.delete_probes()
+    await _wait_for_lost_appends(world)
+    await _wait_until_settled(world, users)
+    world.guarantee.check()
+
+
+async def _check_groups(world: World, users: Users) -> None:
+    """Wait until every group has the outcome that mcs owes to it (I16), and then delete it."""
+    await users.groups.wait_for_outcomes()
+    users.groups.delete_workloads()
+    await _wait_for_lost_appends(world)
+    await _wait_until_settled(world, users)
+
+
+async def _wait_for_lost_appends(world: World) -> None:
     if any(isinstance(fault, BadAppends) for fault in world.plan.faults):
         # An append that a fault has dropped blocks the later reports of its agent until it times
         # out, which can take longer than the plan's `quiet_s`.
         await asyncio.sleep(world.plan.fault_phase_s + LOST_APPEND_S - world.clock.monotonic())
-    await _wait_until_settled(world, users)
-    world.guarantee.check()
 
 
 async def _wait_until_settled(world: World, users: Users) -> None:

@@ -80,6 +80,8 @@ def format_plan(result: RunResult) -> Iterator[StyledText]:
         yield build_text(
             f"  policy {plan.score}; pods reserve nodes after {plan.reserve_after_s} s"
         )
+    if plan.groups:
+        yield build_text(f"  policy {plan.score}; groups restart after {plan.restart_after_s} s")
     if plan.adapter:
         yield build_text("  processes use the real NATS adapter with an in-memory server")
     for item in plan.workload:

@@ -34,6 +34,7 @@ from simulator.clusters import (
     SimulatedCluster,
 )
 from simulator.fault_phase import FaultPhase
+from simulator.groups.owners import GroupOwners
 from simulator.hidden_rules import CUSTOM_SCHEDULER, LAST_GATE
 from simulator.plan import (
     Administration,
@@ -44,7 +45,9 @@ from simulator.plan import (
     CordonNode,
     DeleteDelegate,
     DeletePod,
+    DisruptGroup,
     Gang,
+    GroupWorkload,
     Job,
     ObstacleKind,
     OpenGate,
@@ -56,6 +59,7 @@ from simulator.plan import (
     RemoveNode,
     Replicas,
     StopAgents,
+    UpdateGroup,
     Upgrade,
 )
 from simulator.replica_manifests import add_replica_fields
@@ -78,10 +82,12 @@ class Users:
     Attributes:
         jobs: The names of the unfinished Jobs and streams and of the uncreated probes, which the
             recovery phase must wait for.
+        groups: The owners of the workloads for which the run checks I16.
     """
 
     def __init__(self, world: World, fault_phase: FaultPhase) -> None:
         self.jobs: set[str] = set()
+        self.groups = GroupOwners(world)
         self._world, self._fault_phase = world, fault_phase
         self._are_streams_stopped = False
 
@@ -108,6 +114,8 @@ class Users:
                 self.jobs.add(item.name)
                 await self._create_probe(item)
                 self.jobs.discard(item.name)
+            case GroupWorkload() | UpdateGroup() | DisruptGroup():
+                await self.groups.perform(item)
             case DeletePod():
                 await self._delete(await self._list_proxies(), item.number, item.grace_s)
             case DeleteDelegate():

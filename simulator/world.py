@@ -72,6 +72,7 @@ class World:
         schedulers: The running schedulers, by process name.
         agents: The running agents, by process name.
         processes: All scheduler and agent processes by name, whether they are running or not.
+        unreachable: The clusters that `set_reachable` has disconnected from NATS.
     """
 
     def __init__(self, plan: Plan) -> None:
@@ -114,6 +115,7 @@ class World:
         # name stands for an outage of NATS itself.
         self._partitions: Counter[str] = Counter()
         self._pauses: Counter[str] = Counter()
+        self.unreachable: set[str] = set()
         self._skew_random = self.create_random("skews")
         self.processes = {
             name: Process(
@@ -225,6 +227,11 @@ class World:
             self._partitions[name] -= 1
         self._update_connections()
 
+    def set_reachable(self, cluster: str, *, reachable: bool) -> None:
+        """Start or end a partition between a cluster and NATS that `heal` does not end."""
+        (self.unreachable.discard if reachable else self.unreachable.add)(cluster)
+        self._update_connections()
+
     def pause(self, process: str) -> None:
         """Pause a process, and leave its connections open."""
         self._pauses[process] += 1
@@ -294,6 +301,8 @@ class World:
                 log.connection.mend()
 
     def _can_reach_nats(self, name: str) -> bool:
+        if any(name in self.find_processes(cluster) for cluster in self.unreachable):
+            return False
         return self._partitions[""] <= 0 and self._partitions[name] <= 0
 
     def _create_starter(self, name: str) -> Callable[[ProcessInstance], StartedProcess]:
@@ -338,6 +347,7 @@ class World:
         policy = Policy(
             score=self.plan.score,
             reserve_after_s=self.plan.reserve_after_s,
+            restart_after_s=self.plan.restart_after_s,
             lost_after_s=self.plan.lost_after_s,
             stuck_after_s=timings.stuck_after_s,
             grow_after_s=timings.grow_after_s,

@@ -71,6 +71,7 @@ class Checkers:
         self.history = ObjectHistory(clusters, keys, self.violations.now_s)
         self.logged = LoggedDecisions(self.violations)
         self.journal = Journal(broker, self.violations)
+        self.write_listeners: list[Callable[[str, Request], None]] = []
         self._keys = keys
         self._snapshots: list[tuple[str, bytes]] = []
         self._checks = 0
@@ -119,6 +120,8 @@ class Checkers:
         """
         self._writes.check_write(process, cluster, request)
         self.copies.check_write(process, cluster, request)
+        for listener in self.write_listeners:
+            listener(cluster, request)
 
     def read(self, process: str, subject: str) -> None:
         """Check that a process may read a subject or send a request on it (I9)."""

@@ -1,0 +1,1 @@
+"""Workloads whose pods form a group, their disruptions, and the checks of invariant I16."""

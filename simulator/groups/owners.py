@@ -1,0 +1,147 @@
+"""Runs the workloads of a plan, and checks that none of them stays stuck or partly running (I16).
+
+After the fault phase, most disruptions continue. Each workload must reach one of these outcomes:
+
+- The workload runs whole, or is a Job that has ended.
+- No permitted cluster has room for the whole workload.
+- Only a person can resolve the situation, and a pod names a command. The owner of the workload then
+  runs that command, after which the workload must reach one of the other outcomes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections import Counter
+from functools import partial
+from typing import Final
+
+from mcs.events.observations import OperatorAction
+from simulator.checkers import Violation
+from simulator.groups.controllers import CONTROLLERS, Controller
+from simulator.groups.disruptions import Disruptor, send_request
+from simulator.groups.evictions import EvictionChecker
+from simulator.groups.truth import GroupTruth
+from simulator.plan import Burst, DisruptGroup, GroupWorkload, UpdateGroup
+from simulator.world import World
+
+RECOVERY_S: Final = 90
+"""Time that a workload may need besides its restarts, for back-offs and denied evictions."""
+
+QUIET_S: Final = 5
+"""Time for which all workloads must keep their outcomes."""
+
+PATIENCE_S: Final = 3
+"""Time for which a pod must name a command before its owner runs the command."""
+
+_COMMAND: Final = re.compile(r"kubectl [^`;]*")
+
+
+class GroupOwners:
+    """The people who create, update and repair the workloads whose pods form groups."""
+
+    def __init__(self, world: World) -> None:
+        self._world, self._truth = world, GroupTruth(world)
+        self._disruptor = Disruptor(world, self._truth)
+        self._groups: dict[str, Controller] = {}
+        # These count the seconds for which each workload has been stuck, and has named a command.
+        self._stuck_s: Counter[str] = Counter()
+        self._advised_s: Counter[str] = Counter()
+
+    async def perform(self, item: GroupWorkload | UpdateGroup | DisruptGroup) -> None:
+        """Perform an operation. The controller of a new workload runs until it is cancelled."""
+        group = self._groups.get(item.name)
+        if isinstance(item, GroupWorkload):
+            group = self._groups[item.name] = CONTROLLERS[item.kind](self._world, item)
+            EvictionChecker(self._world, self._truth, group)
+            await group.run()
+        elif group and isinstance(item, UpdateGroup):
+            group.update(item)
+        elif group and isinstance(item, DisruptGroup):
+            await self._disruptor.disrupt(group, item)
+
+    async def wait_for_outcomes(self) -> None:
+        """Wait until every workload has had a permitted outcome for `QUIET_S`.
+
+        Raises:
+            Violation: A workload stays stuck, or names a command without need (I16).
+        """
+        world, quiet_s = self._world, 0
+        bursts = (each for each in world.plan.workload if isinstance(each, Burst))
+        busy_until_s = max((each.at_s + each.run_s + 1 for each in bursts), default=0)
+        while quiet_s < QUIET_S or world.clock.monotonic() < busy_until_s:
+            await asyncio.sleep(1)
+            outcomes = [await self._check(group) for group in self._groups.values()]
+            quiet_s = quiet_s + 1 if all(outcomes) else 0
+        world.mechanisms.reached.update(outcomes)
+
+    def delete_workloads(self) -> None:
+        """Delete all workloads, and end all disruptions."""
+        self._disruptor.phase.over.set()
+        for group in self._groups.values():
+            group.is_stopped = True
+            group.changed.set()
+
+    async def _check(self, group: Controller) -> str:
+        """Describe the permitted outcome that a workload has reached, or return ""."""
+        name = group.spec.name
+        if self._truth.is_whole(group):
+            return "a Job reached its retry limit" if group.is_stopped else "a workload ran whole"
+        if group.spec.cluster in self._world.unreachable:
+            return ""
+        self._release_lost_pods(group)
+        if not (cluster := self._truth.find_room(group)):
+            return "no cluster had room for a workload"
+        self._stuck_s[name] += 1
+        if self._stuck_s[name] > RECOVERY_S + 4 * self._world.plan.restart_after_s:
+            raise self._build_violation(group, f"does not run whole, although {cluster} has room")
+        command = _COMMAND.search(";".join(_list_messages(group)))
+        self._advised_s[name] = self._advised_s[name] + 1 if command else 0
+        if command and self._advised_s[name] > PATIENCE_S:
+            self._advised_s[name] = 0
+            await self._run_command(group, command[0])
+        return ""
+
+    def _release_lost_pods(self, group: Controller) -> None:
+        """Run `mcs release` for the pods of a StatefulSet that are terminating in a lost cluster.
+
+        As on an unreachable node, only a person can know that such a pod has stopped.
+        """
+        world, logged = self._world, self._world.checkers.logged
+        for pod, _, _ in group.members if group.spec.kind == "StatefulSet" else ():
+            targets = {each.target for each in logged.list_placements(pod.uid)[-1:]}
+            if pod.deleting and not pod.gone and targets & world.unreachable & logged.lost:
+                world.append_command(OperatorAction.RELEASE, pod.cluster, pod.name)
+
+    async def _run_command(self, group: Controller, command: str) -> None:
+        if not (obstacle := self._find_obstacle(group)):
+            raise self._build_violation(group, "names a command, although mcs could restart it")
+        self._world.mechanisms.reached.add(f"a person had to act because {obstacle}")
+        self._world.note("", f"the owner runs {command}")
+        named = [each for each in group.active if each.pod.name in command.split()]
+        await send_request(partial(group.delete, named))
+
+    def _find_obstacle(self, group: Controller) -> str:
+        """Return the true reason why mcs must not restart a workload by itself, or ""."""
+        running, spec = len(self._truth.list_running(group)), group.spec
+        if not group.would_replace(running):
+            return "no controller would replace the members"
+        if not group.allows_evictions(1):
+            return "a budget denied the evictions"
+        succeeded = spec.replicas - len(group.list_ordinals())
+        has_size = spec.kind in {"Job", "JobSet"} and 0 < spec.size <= running + succeeded
+        is_elastic = spec.kind == "RayCluster" and running >= spec.size
+        return "the members still did useful work" if running and (has_size or is_elastic) else ""
+
+    def _build_violation(self, group: Controller, problem: str) -> Violation:
+        running = [f"{each.pod.name} in {name}" for each, name in self._truth.list_running(group)]
+        details = f"running: {running}, messages: {sorted(set(_list_messages(group)))}"
+        text = f"{group.spec.kind} {group.spec.name} {problem} ({details})"
+        return Violation("I16", text, self._world.clock.monotonic())
+
+
+def _list_messages(group: Controller) -> list[str]:
+    """List the messages in the conditions of a workload's pods."""
+    statuses = (each.pod.manifest["status"] for each in group.active)
+    conditions = (each for status in statuses for each in status.get("conditions") or ())
+    return [each["message"] for each in conditions if each.get("message")]
