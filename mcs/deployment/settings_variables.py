@@ -19,6 +19,7 @@ POLICY_VARIABLES: Final = {
     "reserve_after_s": "MCS_RESERVE_AFTER",
     "lost_after_s": "MCS_LOST_AFTER",
     "stuck_after_s": "MCS_STUCK_AFTER",
+    "restart_after_s": "MCS_RESTART_AFTER",
     "grow_after_s": "MCS_GROW_AFTER",
     "grow_within_s": "MCS_GROW_WITHIN",
     "backoff_s": "MCS_BACKOFF",

@@ -31,11 +31,11 @@ def test_the_deployed_scheduler_gets_every_policy_option(monkeypatch):
     options = parse_as_deployed(
         *(scheduler, monkeypatch, "--score=2*prefer:a,b + spread", "--reserve-after=0"),
         *("--lost-after=2m", "--stuck-after=1", "--grow-after=2", "--grow-within=3"),
-        *("--backoff=4", "--backoff-max=1h 30m"),
+        *("--backoff=4", "--backoff-max=1h 30m", "--restart-after=5m"),
     )
 
     values = [options[field] for field in POLICY_VARIABLES]
-    assert values == ["2*prefer:a,b + spread", 0, 120, 1, 2, 3, 4, 5400]
+    assert values == ["2*prefer:a,b + spread", 0, 120, 1, 300, 2, 3, 4, 5400]
 
 
 def test_the_deployed_agent_gets_the_labels_and_pools(monkeypatch):

@@ -34,6 +34,7 @@ LATER = {
 INSTALLING = {"mcs install", "mcs manifests agent", "mcs manifests scheduler"}
 INSTALLED_SETTINGS = {
     *("--label", "--pool", "--reservable-percent", "--score", "--reserve-after", "--lost-after"),
+    "--restart-after",
     *("--stuck-after", "--grow-after", "--grow-within", "--backoff", "--backoff-max"),
 }
 

@@ -60,6 +60,14 @@ _OPTIONS: Final = (
         help="Time after which a pod that has not started is retried in another cluster",
     ),
     _PolicyOption(
+        flag="--restart-after SECONDS",
+        field="restart_after_s",
+        default=60,
+        minimum=0,
+        help="Time after which a pod group that runs only in part restarts in a cluster where it "
+        "fits. 0 disables restarts",
+    ),
+    _PolicyOption(
         flag="--grow-after SECONDS",
         field="grow_after_s",
         default=0,

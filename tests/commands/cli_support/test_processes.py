@@ -48,7 +48,7 @@ def test_command_line_options_are_passed_to_the_scheduler_settings(called):
     words = (
         "--score spread --lost-after 11 --stuck-after 12 --backoff 13 --backoff-max 14 "
         "--snapshot-every 15 --keep 2 --log-limit 3 --grow-after 16 --grow-within 17 "
-        "--reserve-after 18"
+        "--reserve-after 18 --restart-after 0"
     )
     invoke(scheduler, words, PROCESS)
     policy = Policy(
@@ -60,6 +60,7 @@ def test_command_line_options_are_passed_to_the_scheduler_settings(called):
         backoff_s=13,
         backoff_max_s=14,
         reserve_after_s=18,
+        restart_after_s=0,
     )
     _, settings, process = called
     assert settings == SchedulerSettings(
