@@ -18,7 +18,7 @@ from mcs.errors import ClusterError, Forbidden, NotFound, Unreachable
 from mcs.events.observations import OperatorAction
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.kinds import NAMESPACES, NODES, PODS, Pod
-from mcs.kubernetes.ownership import is_gated
+from mcs.kubernetes.pod_state import PodState, get_pod_state
 from mcs.kubernetes.pods.pod_groups import ONE_CLUSTER, SPREAD
 from mcs.names import GATE as MCS_GATE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
@@ -430,7 +430,9 @@ class Users:
 
     async def _open_gate(self, number: int) -> None:
         """Remove the mcs scheduling gate from the gated pod that `number` selects."""
-        if gated := await self._list_pods(is_gated):
+        if gated := await self._list_pods(
+            lambda pod: get_pod_state(pod, self._world.keys) is PodState.GATED
+        ):
             cluster, pod = gated[number % len(gated)]
             # Let the checkers know that a user removes this gate, so the pod becomes an ordinary
             # pod.

@@ -26,7 +26,7 @@ from mcs.admission.policies import (
 from mcs.events.constraints import HOSTNAME_LABEL
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Metadata, Pod
-from mcs.kubernetes.ownership import PodRole, classify_pod, is_bound_locally
+from mcs.kubernetes.pod_state import PROXY_STATES, PodState, get_pod_state
 from mcs.kubernetes.pods.inferred_groups import (
     ELECTED_BY_OWNER,
     RAY_CLUSTER,
@@ -66,7 +66,7 @@ def choose_child_annotations(owner: Pod, keys: Keys) -> dict[str, str]:
     An owner that has not been placed yet counts as remote. The child of a local pod needs no
     annotation, because it runs in the same cluster anyway.
     """
-    if classify_pod(owner, keys) is not PodRole.PROXY or is_bound_locally(owner, keys):
+    if get_pod_state(owner, keys) not in PROXY_STATES - {PodState.BOUND_LOCALLY}:
         return {}
     placement = (owner.metadata.annotations or {}).get(keys.group_placement_annotation)
     spread = {keys.group_placement_annotation: SPREAD} if placement == SPREAD else {}

@@ -8,6 +8,7 @@ from typing import Final
 from mcs.kubernetes.kinds import Namespace, Pod
 from mcs.kubernetes.ownership import is_daemon_set_pod
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pod_state import has_finalizer
 from mcs.kubernetes.pods.source_features import find_source_features
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SCHEDULER_NAME, Keys
 
@@ -71,7 +72,7 @@ def can_be_adopted(pod: Pod, namespace: Namespace | None, keys: Keys) -> bool:
         and has_elect_annotation(annotations, keys)
         and labels.get(NAMESPACE_LABEL) == NAMESPACE_ENABLED
         and annotations.get(keys.force_local_annotation) != "true"
-        and keys.proxy_finalizer not in (pod.metadata.finalizers or ())
+        and not has_finalizer(pod, keys)
         and keys.group_size_annotation not in annotations
         and pod.spec.scheduler_name != SCHEDULER_NAME
         and not is_daemon_set_pod(pod)

@@ -12,7 +12,7 @@ import msgspec
 
 from mcs.demo.clusters import NAMESPACE, DemoCluster
 from mcs.kubernetes.kinds import PODS, Pod
-from mcs.kubernetes.ownership import is_proxy
+from mcs.kubernetes.pod_state import PROXY_STATES, get_pod_state
 from mcs.kubernetes.pods.pod_decoding import decode_pod
 from mcs.log.reader import StreamPositions, read_chronologically
 from mcs.names import Keys
@@ -113,7 +113,7 @@ class DemoObserver:
                 key, WorkflowStepProgress(run=key[0], name=key[1], created_s=now_s)
             )
             step.phase = pod.status.phase or "Pending"
-            proxy = is_proxy(pod)
+            proxy = get_pod_state(pod, self._keys) in PROXY_STATES
             step.elected = step.elected or proxy
             # A pod that is not a proxy runs its own containers.
             if not proxy:

@@ -19,7 +19,7 @@ from mcs.install.sites import InstallationSite, build_namespace
 from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata
-from mcs.kubernetes.ownership import is_proxy
+from mcs.kubernetes.pod_state import PROXY_STATES, get_pod_state
 from mcs.names import OPEN_NAMESPACE, Keys, format_virtual_node_name
 from mcs.settings import SOURCE, TARGET
 
@@ -86,7 +86,7 @@ async def _run_pod(
         except (AlreadyExists, Forbidden) as error:
             # A new namespace rejects pods until its default ServiceAccount exists.
             return error.message
-        if is_proxy(pod):
+        if get_pod_state(pod, Keys(source.domain)) in PROXY_STATES:
             return ""
         await delete_and_wait(source, PODS, [pod], progress)
         return "the API server does not call the webhook of mcs"

@@ -54,7 +54,8 @@ from mcs.kubernetes.kinds import (
 from mcs.kubernetes.nodes.serving_certificates import REQUEST_SELECTOR, SIGNING_REQUESTS
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.kubernetes.objects.tenancy import CREATED_FOR_LABEL, build_opening_labels, get_creator
-from mcs.kubernetes.ownership import PodRole, classify_pod, find_hold, is_ungated
+from mcs.kubernetes.ownership import PodRole, classify_pod
+from mcs.kubernetes.pod_state import PodState, get_pod_state
 from mcs.names import (
     EXEC_ROLE,
     NAMESPACE_LABEL,
@@ -138,8 +139,8 @@ async def _list_pods_by_role(site: InstallationSite) -> dict[PodRole, list[Pod]]
     by_role: dict[PodRole, list[Pod]] = {each: [] for each in PodRole}
     for pod in (await site.api.list(PODS)).items:
         keys = Keys(site.domain)
-        # A proxy without a gate or a hold has no delegate, and can run without mcs.
-        is_ordinary = is_ungated(pod, keys) and not find_hold(pod, keys)
+        # A proxy that its source may bind has no delegate, and can run without mcs.
+        is_ordinary = get_pod_state(pod, keys) in {PodState.WAITING, PodState.BOUND_LOCALLY}
         role = PodRole.LOCAL if is_ordinary else classify_pod(pod, keys, virtual_nodes=nodes)
         by_role[role].append(pod)
     return by_role

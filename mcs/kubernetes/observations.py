@@ -24,7 +24,6 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.events.shortening import measure_encoded_size
-from mcs.kubernetes.cluster_labels import needs_cluster_labels
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Node, Pod, Raw
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL
@@ -32,8 +31,9 @@ from mcs.kubernetes.objects.copies import restore_names_of_copied_objects
 from mcs.kubernetes.objects.dependencies import list_pod_dependencies
 from mcs.kubernetes.objects.runtime_classes import parse_overhead
 from mcs.kubernetes.objects.task_results import list_task_result_dependencies
-from mcs.kubernetes.ownership import find_local_placement, is_ungated, is_virtual_node
+from mcs.kubernetes.ownership import is_virtual_node
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pod_state import LOCAL_STATES, UNGATED_STATES, PodState, get_pod_state
 from mcs.kubernetes.pods.constraints import (
     extract_scheduling_constraints,
     list_non_mcs_scheduling_gates,
@@ -47,6 +47,7 @@ from mcs.kubernetes.pods.platform_keys import is_platform_key
 from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group_leniently
 from mcs.kubernetes.pods.resource_requests import compute_bound_pod_requests, compute_pod_requests
 from mcs.kubernetes.pods.source_features import find_source_features
+from mcs.kubernetes.pods.source_rules import can_run_without_delegate
 from mcs.kubernetes.pods.topology_rules import extract_topology_rules
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status import delegate_status
@@ -159,7 +160,8 @@ def observe_proxy(
     the observation reports the problem instead. `labels` are the source's cluster labels, and
     `is_target` says whether the source also has the target role.
     """
-    ended, ungated = get_phase(pod).ended, is_ungated(pod, keys)
+    state = get_pod_state(pod, keys)
+    ended, ungated = get_phase(pod).ended, state in UNGATED_STATES
     declared_group = parse_pod_group_leniently(pod, keys)
     identity = ProxyObserved(
         uid=pod.metadata.uid,
@@ -176,10 +178,9 @@ def observe_proxy(
         workload=find_workload(pod.metadata).reference[:MAX_WORKLOAD_LENGTH],
     )
     try:
-        is_local = find_local_placement(pod, keys) is not None
         # A local pod that is bound to a node will never be placed again. Report only its requests
         # and constraints, and skip the fields that are needed only to choose a cluster.
-        if is_local and pod.spec.node_name:
+        if state is PodState.LOCAL:
             requests, node_constraints = (
                 compute_pod_requests(pod.spec),
                 extract_scheduling_constraints(pod.spec),
@@ -194,7 +195,7 @@ def observe_proxy(
             group = infer_pod_group(pod.metadata, user.spec, keys)
         observed = msgspec.structs.replace(
             identity,
-            digest="" if is_local or ended else user.digest,
+            digest="" if state is PodState.PLACED_LOCALLY or ended else user.digest,
             gates=list_non_mcs_scheduling_gates(pod.spec),
             requests=compute_pod_requests(user.pod.spec),
             constraints=extract_scheduling_constraints(
@@ -203,10 +204,7 @@ def observe_proxy(
             dependencies=_list_dependencies(pod, user.spec, keys, labels, is_target=is_target),
             group=add_node_conflict(add_workload(group, pod), pod, user.spec),
             pinned_to=_find_pinned_cluster(pod, keys),
-            # Another webhook or a queue can add a cluster label to the pod's node selector after
-            # the pod was gated. No real node has that label, so the pod then needs a delegate.
-            may_stay=pod.spec.scheduler_name != SCHEDULER_NAME
-            and not needs_cluster_labels(user.spec, labels),
+            may_stay=can_run_without_delegate(pod, user.spec, labels),
         )
         if user.pod.spec.overhead:
             overhead = parse_overhead(user.pod.spec.overhead)
@@ -292,7 +290,7 @@ def observe_delegate(
         )
         status = delegate_status.decode_delegate_status(Raw(with_original_names.encode()))
     deleting = pod.metadata.deletion_timestamp is not None
-    is_local = find_local_placement(pod, keys) is not None
+    is_local = get_pod_state(pod, keys) in LOCAL_STATES
     # A local pod that has ended always counts as started, even if the kubelet rejected it. The
     # failed pod is the user's original pod, so mcs cannot retry it in another cluster.
     started = has_delegate_started(status, deleting=deleting) or (is_local and phase.ended)

@@ -2,33 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from enum import Enum
-from typing import Final, NamedTuple
-
-import msgspec
+from typing import NamedTuple
 
 from mcs.errors import BadName
-from mcs.kubernetes.kinds import Gate, Node, Pod, TolerationSpec
+from mcs.kubernetes.kinds import Node, Pod
+from mcs.kubernetes.pod_state import LOCAL_STATES, PodState, get_pod_state
 from mcs.names import (
-    GATE,
     PROVIDER,
-    SCHEDULER_NAME,
     VIRTUAL_NODE_TAINT,
     ClusterName,
     Keys,
     PlacementId,
     format_placement_id,
-    format_waiting_mark,
-    is_virtual_node_name,
     parse_cluster_name,
     split_placement_id,
-)
-
-_GATE: Final = Gate(name=GATE)
-_TOLERATION: Final = TolerationSpec(
-    key=VIRTUAL_NODE_TAINT, operator="Equal", value=PROVIDER, effect="NoSchedule"
 )
 
 
@@ -79,111 +68,13 @@ def classify_pod(pod: Pod, keys: Keys, *, virtual_nodes: AbstractSet[str] = froz
     """Return the role of a pod, given the names of this cluster's virtual nodes."""
     if find_delegate_owner(pod, keys) is not None:
         return PodRole.DELEGATE
-    if is_proxy(pod) or has_waiting_mark(pod, keys):
-        return PodRole.PROXY
-    if find_local_placement(pod, keys) is not None:
-        return PodRole.LOCAL
+    if (state := get_pod_state(pod, keys)) is not PodState.ORDINARY:
+        return PodRole.LOCAL if state in LOCAL_STATES else PodRole.PROXY
     node = find_node_name(pod)
     # A DaemonSet pod names its node before it is bound. That node might be a virtual node that the
     # agent has not observed yet. An unbound DaemonSet pod therefore always gets the role FOREIGN.
     foreign = node in virtual_nodes or (node and not pod.spec.node_name)
     return PodRole.FOREIGN if foreign else PodRole.OTHER
-
-
-def is_proxy(pod: Pod) -> bool:
-    """Return whether a pod is a proxy, which waits for a cluster or runs in another cluster.
-
-    A proxy either has the scheduling gate of mcs, or has the toleration of virtual nodes together
-    with the scheduler name of mcs, the node selector for virtual nodes or a binding to one. Only
-    the gate can be removed from a pod, so a released proxy is still a proxy.
-
-    Only mcs sets these fields. In namespaces where the webhook is not called, an admission policy
-    refuses them.
-
-    A broad toleration can replace the toleration of mcs, but counts here only together with the
-    scheduler name. DaemonSet pods and debug pods on virtual nodes have broad tolerations too. Other
-    proxies without the toleration of mcs are recognized by their waiting mark (see `classify_pod`).
-    """
-    if is_gated(pod):
-        return True
-    if pod.spec.scheduler_name == SCHEDULER_NAME and has_broad_toleration(pod):
-        return True
-    return is_routed_to_mcs(pod) and has_proxy_toleration(pod)
-
-
-def is_routed_to_mcs(pod: Pod) -> bool:
-    """Return whether a pod names the scheduler of mcs, or selects or names a virtual node."""
-    return (
-        pod.spec.scheduler_name == SCHEDULER_NAME
-        or (pod.spec.node_selector or {}).get(VIRTUAL_NODE_TAINT) == PROVIDER
-        or is_virtual_node_name(pod.spec.node_name)
-    )
-
-
-def has_broad_toleration(pod: Pod) -> bool:
-    """Return whether a pod has a toleration that covers the one that mcs gives to proxies."""
-    return contains_broad_toleration(map(msgspec.to_builtins, pod.spec.tolerations or ()))
-
-
-def contains_broad_toleration(tolerations: Iterable[Mapping[str, object]]) -> bool:
-    """Return whether a toleration other than that of mcs matches the taint of virtual nodes."""
-    own = msgspec.to_builtins(_TOLERATION)
-    return any(
-        item != own
-        and item.get("effect") in {None, "", "NoSchedule"}
-        and (
-            item.get("key") in {None, "", VIRTUAL_NODE_TAINT}
-            if item.get("operator") == "Exists"
-            else (item.get("key"), item.get("value")) == (VIRTUAL_NODE_TAINT, PROVIDER)
-        )
-        for item in tolerations
-    )
-
-
-def has_proxy_toleration(pod: Pod) -> bool:
-    """Return whether the pod has exactly the toleration that mcs gives to proxies."""
-    return _TOLERATION in (pod.spec.tolerations or ())
-
-
-def is_gated(pod: Pod) -> bool:
-    """Return whether the scheduling gate of mcs keeps a pod from running in its source cluster."""
-    return _GATE in (pod.spec.scheduling_gates or ())
-
-
-def has_waiting_mark(pod: Pod, keys: Keys) -> bool:
-    """Return whether mcs has marked a pod as a proxy that waits without the scheduling gate."""
-    mark = (pod.metadata.annotations or {}).get(keys.placement_annotation)
-    return mark is not None and mark == format_waiting_mark(pod.metadata.uid)
-
-
-def is_ungated(pod: Pod, keys: Keys) -> bool:
-    """Return whether a proxy has the spec of an ordinary pod, which its own cluster can schedule.
-
-    Only a hold keeps such a pod from being bound.
-    """
-    return has_waiting_mark(pod, keys) and not (is_gated(pod) or is_routed_to_mcs(pod))
-
-
-def is_bound_locally(pod: Pod, keys: Keys) -> bool:
-    """Return whether the source's own scheduler has bound a proxy, which then runs there."""
-    return bool(pod.spec.node_name) and is_ungated(pod, keys)
-
-
-def find_hold(pod: Pod, keys: Keys) -> str:
-    """Return the value of a pod's hold label, or "" if the label is missing or was cloned."""
-    value = (pod.metadata.labels or {}).get(keys.hold_label, "")
-    return value if value.startswith(f"{pod.metadata.uid}.") else ""
-
-
-def find_local_placement(pod: Pod, keys: Keys) -> PlacementId | None:
-    """Return the placement of an elected pod that runs in its source cluster, or else None."""
-    value = (pod.metadata.annotations or {}).get(keys.placement_annotation, "")
-    uid, _, attempt = value.rpartition(".")
-    # A pod that was cloned from a local pod inherits the placement annotation. Ignore the
-    # annotation unless it contains the UID of this pod.
-    if not uid or uid != pod.metadata.uid:
-        return None
-    return format_placement_id(uid, int(attempt)) if attempt.isdecimal() else None
 
 
 def find_node_name(pod: Pod) -> str:

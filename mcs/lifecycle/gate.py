@@ -24,7 +24,14 @@ import msgspec
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
-from mcs.kubernetes.ownership import find_hold, find_local_placement, has_broad_toleration, is_gated
+from mcs.kubernetes.pod_state import (
+    PodState,
+    find_hold,
+    find_local_placement,
+    get_pod_state,
+    has_broad_toleration,
+    has_finalizer,
+)
 from mcs.kubernetes.pods.proxy import (
     add_proxy_tolerations,
     has_proxy_tolerations,
@@ -81,28 +88,26 @@ def build_wait_locally_patch(pod: Pod, keys: Keys) -> Json:
     """
     annotations = {**_build_waiting_mark(pod, keys), keys.delegate_name_annotation: None}
     metadata = {**_build_release_metadata(pod, keys), "annotations": annotations}
-    return {"metadata": metadata, **({"spec": _REMOVE_GATE} if is_gated(pod) else {})}
+    is_gated = get_pod_state(pod, keys) is PodState.GATED
+    return {"metadata": metadata, **({"spec": _REMOVE_GATE} if is_gated else {})}
 
 
-def build_hold_patch(pod: Pod, hold: str, keys: Keys, *, replace_gate: bool = False) -> Json:
-    """Return the patch that sets a pod's hold label to `hold`, and adds the finalizer of mcs.
+def build_hold_patch(pod: Pod, placement: str, keys: Keys, *, replace_gate: bool = False) -> Json:
+    """Return the patch that holds a pod for a placement, and adds the finalizer of mcs.
 
-    With `replace_gate`, the patch also removes the scheduling gate.
+    `placement` is "" if the pod has none. A local pod becomes a proxy again. With `replace_gate`,
+    the patch also removes the scheduling gate.
     """
+    hold = placement or format_placement_id(pod.metadata.uid, 0)
     metadata: Json = {**_get_preconditions(pod), "labels": {keys.hold_label: hold}}
-    if keys.proxy_finalizer not in (pod.metadata.finalizers or ()):
+    if not has_finalizer(pod, keys):
         metadata["finalizers"] = [keys.proxy_finalizer]
-    if not replace_gate:
-        return {"metadata": metadata}
-    metadata["annotations"] = _build_waiting_mark(pod, keys)
-    return {"metadata": metadata, "spec": _REMOVE_GATE}
-
-
-def build_held_return_patch(pod: Pod, keys: Keys) -> Json:
-    """Return the patch that makes a local pod without a node a held proxy that has no placement."""
-    held = build_hold_patch(pod, format_placement_id(pod.metadata.uid, 0), keys)
-    annotations = {**_build_waiting_mark(pod, keys), keys.delegate_name_annotation: None}
-    return {"metadata": {**cast(Json, held["metadata"]), "annotations": annotations}}
+    mark = _build_waiting_mark(pod, keys)
+    if replace_gate:
+        return {"metadata": {**metadata, "annotations": mark}, "spec": _REMOVE_GATE}
+    if get_pod_state(pod, keys) is PodState.PLACED_LOCALLY:
+        metadata["annotations"] = {**mark, keys.delegate_name_annotation: None}
+    return {"metadata": metadata}
 
 
 def build_end_hold_patch(pod: Pod, keys: Keys, *, keep_finalizer: bool) -> Json:
@@ -200,7 +205,7 @@ def build_undo_local_to_remote_patch(pod: Pod, keys: Keys) -> Json | None:
     move, or if there is nothing to undo.
     """
     cannot_move = pod.spec.node_name or pod.metadata.deletion_timestamp
-    if not cannot_move or keys.proxy_finalizer not in (pod.metadata.finalizers or ()):
+    if not cannot_move or not has_finalizer(pod, keys):
         return None
     metadata: Json = {
         "uid": pod.metadata.uid,

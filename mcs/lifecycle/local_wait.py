@@ -35,17 +35,17 @@ from mcs.events.decisions import (
     Verdict,
 )
 from mcs.events.observations import Phase
-from mcs.kubernetes.cluster_labels import needs_cluster_labels
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.ownership import find_hold, is_bound_locally, is_gated, is_ungated
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pod_state import PodState, find_hold, get_pod_state, has_finalizer
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
+from mcs.kubernetes.pods.source_rules import can_run_without_delegate, may_wait_in_source
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 from mcs.lifecycle.proxy_reconciler import FinishProxy, ProxyView
 from mcs.lifecycle.rejections import NOT_SENT, QUOTA_EXCEEDED
-from mcs.names import SCHEDULER_NAME, Keys, format_placement_id
+from mcs.names import Keys
 from mcs.projections.placement import Placement, PlacementStage
 
 UNGATE_AFTER_S: Final = 10.0
@@ -106,7 +106,7 @@ class WaitView(msgspec.Struct, frozen=True, kw_only=True):
         exhausted: The clusters that need no further attempt (see `exhausts_cluster`).
         has_scheduler: Whether a scheduler is active. This is checked only while
             `is_kept_out_by_scheduler` is true for the pod.
-        unreserved_s: The time since the pod was last behind a reservation.
+        readmitted_s: The time since `is_kept_out_by_scheduler` was last true for the pod.
     """
 
     log: ProxyView
@@ -121,7 +121,7 @@ class WaitView(msgspec.Struct, frozen=True, kw_only=True):
     refusal: DelegateStatus | None = None
     exhausted: frozenset[str] = frozenset()
     has_scheduler: bool = True
-    unreserved_s: float = math.inf
+    readmitted_s: float = math.inf
 
 
 class WaitLocally(msgspec.Struct, frozen=True):
@@ -129,9 +129,9 @@ class WaitLocally(msgspec.Struct, frozen=True):
 
 
 class HoldPod(msgspec.Struct, frozen=True):
-    """The step that sets the hold label to `hold`, and removes the gate if `replace_gate`."""
+    """The step that holds a pod for its placement, if any. It can also replace the gate."""
 
-    hold: str
+    placement: str = ""
     replace_gate: bool = False
 
 
@@ -159,20 +159,21 @@ WaitStep = WaitLocally | HoldPod | VerifyHold | EndHold | FinishProxy | CheckAga
 def reconcile_local_wait(view: WaitView, keys: Keys) -> WaitStep | None:
     """Return the next step for a proxy, or None if nothing is to be done until a fact changes."""
     pod, latest = view.log.proxy, view.log.latest
+    state = get_pod_state(pod, keys)
     if pod.spec.node_name or get_phase(pod).ended:
-        return _end_hold(pod, keys)
+        return _end_hold(pod, state, keys)
     if view.log.released is not None or view.log.evicted:
         return None
     if latest is not None and latest.live:
         is_leaving = latest.runs_locally or pod.metadata.deletion_timestamp or not latest.decided
-        return None if is_leaving else _hold_for_delegate(view, latest.id, keys)
+        return None if is_leaving else _hold_for_delegate(view, state, latest.id, keys)
     if latest is not None and not latest.ended_without_running and view.log.deferred is None:
         return None
     if pod.metadata.deletion_timestamp:
         return _let_go(view, keys)
     if list_non_mcs_scheduling_gates(pod.spec):
-        return _give_way_to_other_gates(view)
-    return _fail_if_refused(view, keys) or _wait_or_hold(view, keys)
+        return _give_way_to_other_gates(view, state)
+    return _fail_if_refused(view, state) or _wait_or_hold(view, state)
 
 
 def is_allowed_in_source(pod: Pod, keys: Keys, source: str, labels: Mapping[str, str]) -> bool:
@@ -185,24 +186,26 @@ def is_allowed_in_source(pod: Pod, keys: Keys, source: str, labels: Mapping[str,
         labels: The labels of that cluster.
     """
     pinned_to = (pod.metadata.annotations or {}).get(keys.clustername_annotation, "").strip()
-    if pinned_to not in {"", source} or parse_pod_group_leniently(pod, keys) is not None:
+    if not may_wait_in_source(source, pinned_to, parse_pod_group_leniently(pod, keys)):
         return False
     try:
         spec = reconstruct_user_pod(pod, keys).spec
     except BadManifest:
         return False
-    return pod.spec.scheduler_name != SCHEDULER_NAME and not needs_cluster_labels(spec, labels)
+    return can_run_without_delegate(pod, spec, labels)
 
 
-def _end_hold(pod: Pod, keys: Keys) -> WaitStep | None:
-    if is_bound_locally(pod, keys) and keys.proxy_finalizer in (pod.metadata.finalizers or ()):
+def _end_hold(pod: Pod, state: PodState, keys: Keys) -> WaitStep | None:
+    if state is PodState.BOUND_LOCALLY and has_finalizer(pod, keys):
         return EndHold(keep_finalizer=False)
     return EndHold(keep_finalizer=True) if find_hold(pod, keys) else None
 
 
-def _hold_for_delegate(view: WaitView, placement: str, keys: Keys) -> WaitStep | None:
+def _hold_for_delegate(
+    view: WaitView, state: PodState, placement: str, keys: Keys
+) -> WaitStep | None:
     pod = view.log.proxy
-    if not (is_ungated(pod, keys) or (is_gated(pod) and not view.trusts_gate)):
+    if state is PodState.DELEGATING or (state is PodState.GATED and view.trusts_gate):
         return None
     # Each placement writes its own value. That changes the pod's resourceVersion, so an earlier
     # request to remove the gate or the hold cannot succeed anymore.
@@ -211,26 +214,24 @@ def _hold_for_delegate(view: WaitView, placement: str, keys: Keys) -> WaitStep |
 
 def _let_go(view: WaitView, keys: Keys) -> WaitStep | None:
     """Return the step for a deleted proxy without a delegate, in case no scheduler is active."""
-    if keys.proxy_finalizer not in (view.log.proxy.metadata.finalizers or ()):
+    if not has_finalizer(view.log.proxy, keys):
         return None
     return _after(NO_DECISION_S - view.idle_s, EndHold(keep_finalizer=False))
 
 
-def _give_way_to_other_gates(view: WaitView) -> WaitStep | None:
+def _give_way_to_other_gates(view: WaitView, state: PodState) -> WaitStep | None:
     """Return the step for a pod whose other gates may stay until the gate of mcs is gone."""
-    pod = view.log.proxy
-    others = list_non_mcs_scheduling_gates(pod.spec)
-    if not is_gated(pod) or all(name.startswith(_PATIENT_GATES) for name in others):
+    others = list_non_mcs_scheduling_gates(view.log.proxy.spec)
+    if state is not PodState.GATED or all(name.startswith(_PATIENT_GATES) for name in others):
         return None
-    hold = HoldPod(_format_idle_hold(pod), replace_gate=True)
-    return _after(UNGATE_AFTER_S - view.idle_s, hold)
+    return _after(UNGATE_AFTER_S - view.idle_s, HoldPod(replace_gate=True))
 
 
-def _fail_if_refused(view: WaitView, keys: Keys) -> WaitStep | None:
+def _fail_if_refused(view: WaitView, state: PodState) -> WaitStep | None:
     deferred, refusal = view.log.deferred, view.refusal
     if deferred is None or refusal is None or deferred.group is not None or view.awaits_node:
         return None
-    waits = _may_wait_locally(view, deferred)
+    waits = _is_source_permitted(view, deferred)
     if waits and _find_group_cluster(view, deferred) is not None:
         # The verdict does not show whether the source could run the pod, so the source must try.
         return None
@@ -241,7 +242,7 @@ def _fail_if_refused(view: WaitView, keys: Keys) -> WaitStep | None:
     failure = FinishProxy(phase=Phase.FAILED, reason=refusal.reason, message=refusal.message)
     if not waits:
         return failure
-    if not _is_waiting_locally(view.log.proxy, keys):
+    if state is not PodState.WAITING:
         return None
     return _after(AUTOSCALER_REACTION_S + max(view.scale_up_in_s, -view.idle_s), failure)
 
@@ -273,32 +274,41 @@ def is_any_cluster_left(verdicts: Mapping[str, Verdict], exhausted: frozenset[st
     )
 
 
-def _wait_or_hold(view: WaitView, keys: Keys) -> WaitStep | None:
-    pod, deferred = view.log.proxy, view.log.deferred
+def _wait_or_hold(view: WaitView, state: PodState) -> WaitStep | None:
+    deferred = view.log.deferred
     verdict = deferred.reasons.get(view.source) if deferred is not None else None
     if isinstance(verdict, Excluded) and verdict.reason in _UNREPORTED:
         # This verdict stems from a restart of the agent, and can hide that the source is cordoned.
         deferred = None
-    follows_s = _get_time_left_to_follow_s(view, deferred)
+    barred_s = _get_time_barred_s(view, deferred)
+    if state is PodState.WAITING:
+        return HoldPod() if barred_s > _ROUNDING_S else None
+    if state is PodState.DELEGATING:
+        return None
+    return _after(max(barred_s, _get_head_start_s(view, deferred)), WaitLocally())
+
+
+def _get_time_barred_s(view: WaitView, deferred: PodDeferred | None) -> float:
+    """Return for how much longer the source must not bind a pod, or infinity without a limit."""
+    if not _is_source_permitted(view, deferred):
+        return math.inf
     obeys_scheduler = view.has_scheduler or not view.falls_back
     if obeys_scheduler and is_kept_out_by_scheduler(deferred, view.source):
-        # A gate is better than a hold, because only a gated pod can still get a node affinity.
-        return HoldPod(_format_idle_hold(pod)) if _is_waiting_locally(pod, keys) else None
-    if _is_waiting_locally(pod, keys):
-        stays = _may_wait_locally(view, deferred) and follows_s <= _ROUNDING_S
-        return None if stays else HoldPod(_format_idle_hold(pod))
-    if not (is_gated(pod) or is_ungated(pod, keys)) or not _may_wait_locally(view, deferred):
-        return None
+        return math.inf
+    return _get_time_left_to_follow_s(view, deferred)
+
+
+def _get_head_start_s(view: WaitView, deferred: PodDeferred | None) -> float:
+    """Return how much longer the mcs scheduler may try before a pod loses its gate or its hold."""
     if deferred is None:
-        return _after(NO_DECISION_S - view.idle_s, WaitLocally()) if view.falls_back else None
+        return NO_DECISION_S - view.idle_s if view.falls_back else math.inf
     # After a failed attempt, remove the gate or the hold at once, because the source has little
     # time to bind the pod before the next attempt. Always wait a little longer than `grow_after_s`,
     # so that the mcs scheduler can plan a scale-up first and only one cluster adds a node.
     gated_s = UNGATE_AFTER_S - view.idle_s if view.log.latest is None else 0.0
     # A reservation ends when its pod is placed, but that pod needs some more time to get its node.
-    yields_s = UNGATE_AFTER_S - view.unreserved_s
-    delays_s = (gated_s, follows_s, yields_s, view.scale_up_in_s + UNGATE_AFTER_S)
-    return _after(max(delays_s), WaitLocally())
+    yields_s = UNGATE_AFTER_S - view.readmitted_s
+    return max(gated_s, yields_s, view.scale_up_in_s + UNGATE_AFTER_S)
 
 
 def is_kept_out_by_scheduler(deferred: PodDeferred | None, source: str) -> bool:
@@ -342,7 +352,7 @@ def is_lasting_exclusion(verdict: Verdict | None) -> bool:
     )
 
 
-def _may_wait_locally(view: WaitView, deferred: PodDeferred | None) -> bool:
+def _is_source_permitted(view: WaitView, deferred: PodDeferred | None) -> bool:
     """Return whether both the pod's own rules and the operator allow it to run in its source."""
     if deferred is None or not view.may_stay:
         return view.may_stay
@@ -351,15 +361,8 @@ def _may_wait_locally(view: WaitView, deferred: PodDeferred | None) -> bool:
     return verdict is not None and not is_forbidden
 
 
-def _is_waiting_locally(pod: Pod, keys: Keys) -> bool:
-    return is_ungated(pod, keys) and not find_hold(pod, keys)
-
-
-def _format_idle_hold(pod: Pod) -> str:
-    """Return the value of the hold label for a pod that has no placement."""
-    return format_placement_id(pod.metadata.uid, 0)
-
-
-def _after(delay_s: float, step: WaitStep) -> WaitStep:
+def _after(delay_s: float, step: WaitStep) -> WaitStep | None:
+    if delay_s == math.inf:
+        return None
     # A delay that is only a rounding error would not advance the clock, and cause a busy loop.
     return CheckAgain(delay_s) if delay_s > _ROUNDING_S else step

@@ -34,7 +34,7 @@ import msgspec
 from mcs.events.decisions import PodDeferred, ProxyReleased
 from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.ownership import is_bound_locally
+from mcs.kubernetes.pod_state import PodState, get_pod_state, has_finalizer
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status import scheduled_condition
 from mcs.lifecycle import user_messages
@@ -155,7 +155,7 @@ ProxyStep = (
 def reconcile_proxy(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
     """Return the next steps for a proxy, in order."""
     proxy, latest = view.proxy, view.latest
-    is_local = is_bound_locally(proxy, keys)
+    is_local = get_pod_state(proxy, keys) is PodState.BOUND_LOCALLY
     if view.released is not None and not is_local:
         return _release(view, view.released, keys)
     if is_local or (latest is not None and latest.live and latest.runs_locally):
@@ -203,17 +203,15 @@ def _follow(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
 def _release(view: ProxyView, released: ProxyReleased, keys: Keys) -> tuple[ProxyStep, ...]:
     proxy, latest = view.proxy, view.latest
     meta = proxy.metadata
-    finalizers = meta.finalizers or ()
-    has_finalizer = keys.proxy_finalizer in finalizers
     deleting = meta.deletion_timestamp is not None
     # Decide whether to delete the released proxy. A finished proxy is kept, like any finished pod,
     # unless its deletion has already begun. When the grace period is over, removing the last
     # finalizer normally makes the API server remove the proxy. If the proxy still exists without
     # finalizers, the API server was interrupted, and the delete request must be repeated.
     delete = not _has_ended(proxy) or deleting
-    if deleting and not meta.deletion_grace_period_seconds and finalizers:
+    if deleting and not meta.deletion_grace_period_seconds and meta.finalizers:
         delete = False
-    if not has_finalizer and not delete:
+    if not has_finalizer(proxy, keys) and not delete:
         return ()
     if view.results.due and not deleting and not _has_ended(proxy):
         # The pod's Argo Workflows results have not arrived in the source cluster yet. The proxy

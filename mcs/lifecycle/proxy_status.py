@@ -22,6 +22,7 @@ from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pod_state import has_finalizer
 from mcs.kubernetes.pods.mirror_record import CopiedValueDigests
 from mcs.kubernetes.status import delegate_status, scheduled_condition
 from mcs.kubernetes.status.container_statuses import diff_container_statuses
@@ -142,12 +143,11 @@ def build_release_patch(
             message="" if succeeded else message,
             at=at,
         )
-    has_finalizer = keys.proxy_finalizer in (proxy.metadata.finalizers or ())
     return build_status_patch(
         proxy,
         annotations=annotations,
         changes=changes,
-        let_go=keys.proxy_finalizer if has_finalizer else "",
+        let_go=keys.proxy_finalizer if has_finalizer(proxy, keys) else "",
     )
 
 

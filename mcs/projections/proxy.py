@@ -21,6 +21,7 @@ import msgspec
 from mcs.events.constraints import Constraints, Dependency
 from mcs.events.decisions import GroupVerdict
 from mcs.events.groups import Group
+from mcs.kubernetes.pods.source_rules import may_wait_in_source
 from mcs.names import GATE
 from mcs.projections.added_fields import mark_field_hashed_by_digest, mark_fields_always_hashed
 from mcs.projections.equivalence import QueueOrder, VerdictsByCluster, WaitingReasons
@@ -278,8 +279,7 @@ class Proxy(msgspec.Struct, gc=False):
         return (
             self.can_be_held
             and self.can_run_locally
-            and (self.group is None or self.group.inferred)
-            and self.pinned_to in {"", self.source}
+            and may_wait_in_source(self.source, self.pinned_to, self.group)
         )
 
     @property

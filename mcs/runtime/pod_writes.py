@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import PODS, Pod
-from mcs.lifecycle.gate import build_local_to_remote_patch, build_remote_binding
-from mcs.names import Keys, PodKey
+from mcs.names import PodKey
 from mcs.ports import Cluster, Patch
 
 
@@ -40,19 +39,6 @@ def require_version(patch: Json, pod: Pod) -> Json:
     """Return a patch that fails with a conflict if the pod has changed since it was read."""
     version = {"resourceVersion": pod.metadata.resource_version}
     return {**patch, "metadata": {**get_dict(patch, "metadata"), **version}}
-
-
-async def bind_to_virtual_node(cluster: Cluster, keys: Keys, pod: Pod, node: str) -> None:
-    """Turn a pod without a gate into a remote pod, and bind it to the virtual node `node`.
-
-    Unless the pod is held, kube-scheduler may bind it to a real node between the two requests.
-
-    Raises:
-        Conflict: The pod is already bound.
-        ClusterError: Another request failed.
-    """
-    await patch_pod(cluster, pod, build_local_to_remote_patch(pod, keys))
-    await post_to_pod(cluster, pod, "binding", build_remote_binding(pod, node, keys))
 
 
 async def evict_pod(cluster: Cluster, pod: PodKey, uid: str, *, dry_run: bool = False) -> None:

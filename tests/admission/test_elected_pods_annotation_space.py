@@ -3,8 +3,8 @@
 import pytest
 
 from mcs.admission.elected_pods import admit_pod
-from mcs.kubernetes.ownership import is_proxy
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
+from tests.support.pod_states import is_proxy
 
 
 def build_pod(size, **annotations):

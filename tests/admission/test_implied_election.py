@@ -12,13 +12,13 @@ from mcs.admission.not_elected import can_be_adopted
 from mcs.admission.pod_review import review_pod
 from mcs.agent.webhook.implied_election import fetch_child_annotations
 from mcs.kubernetes.kinds import PODS, Metadata, Namespace
-from mcs.kubernetes.ownership import is_gated
 from mcs.kubernetes.pods.pod_decoding import decode_pod
 from mcs.names import GATE, OPEN_NAMESPACE, Keys
 from mcs.ports import Patch
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.api_server.patches import patched
 from tests.admission.reviewed_pods import jsonpatch
+from tests.support.pod_states import is_gated
 
 KEYS = Keys()
 ELECT = KEYS.elect_annotation

@@ -10,8 +10,8 @@ import pytest
 from mcs.agent.observer.unhandled_pods import BINDING_WAIT_S, PREEMPTION_WAIT_S
 from mcs.errors import Conflict, Forbidden, Invalid, NotFound, Unreachable
 from mcs.kubernetes.kinds import EVENTS, NAMESPACES, NODES, PODS, SECRETS, SERVICE_ACCOUNTS
-from mcs.kubernetes.ownership import find_local_placement
 from mcs.kubernetes.platforms import OPENSHIFT_UID_RANGE
+from mcs.kubernetes.pod_state import find_local_placement
 from mcs.kubernetes.pods.mirror_record import CopiedValueDigests
 from mcs.kubernetes.pods.scale_down import DELETION_COST
 from mcs.ports import Patch

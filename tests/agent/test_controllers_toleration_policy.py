@@ -6,7 +6,7 @@ import pytest
 
 from mcs.errors import Forbidden, Invalid
 from mcs.kubernetes.kinds import PODS
-from mcs.kubernetes.ownership import is_bound_locally
+from mcs.kubernetes.pod_state import PodState, get_pod_state
 from mcs.kubernetes.pods.proxy import omit_merged_tolerations
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from tests.support.local_wait_federation import Federation
@@ -36,7 +36,7 @@ async def test_a_proxy_is_bound_without_the_refused_toleration(error, waits_loca
 
         proxy = await world.proxy()
         assert proxy.spec.node_name == "mcs-c2"
-        assert not is_bound_locally(proxy, KEYS)
+        assert get_pod_state(proxy, KEYS) is PodState.REMOTE
         # The proxy tolerates an unreachable node forever, but its delegate must not.
         (stored,), (delegate,) = world.source.objects(PODS), world.target.objects(PODS)
         assert PROXY_TOLERATIONS[1] in stored["spec"]["tolerations"]

@@ -13,7 +13,7 @@ from mcs.agent.feedback import deferrals, wait_messages
 from mcs.events.decisions import Policy
 from mcs.kubernetes.kinds import EVENTS, PODS
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
-from mcs.kubernetes.ownership import find_hold
+from mcs.kubernetes.pod_state import find_hold
 from mcs.testing.nodes import add_node
 from tests.support.local_wait_federation import Federation
 from tests.support.members import KEYS

@@ -2,11 +2,11 @@
 
 import json
 
-from mcs.kubernetes.ownership import is_proxy
 from mcs.kubernetes.pods.delegate import build_delegate_manifest
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.names import Keys, PodKey
 from tests.kubernetes.proxies import ELECTED, admitted, as_read
+from tests.support.pod_states import is_proxy
 
 KEYS = Keys()
 HOST = {"name": "host", "hostPath": {"path": "/"}}

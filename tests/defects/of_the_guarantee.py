@@ -18,12 +18,12 @@ OF_THE_GUARANTEE = (
     build_defect(
         "a pod for which mcs finds no cluster keeps its gate",
         "I12",
-        Edit(local_wait._wait_or_hold, "    gated_s =", "    return None\n    gated_s ="),
+        Edit(local_wait._get_head_start_s, "max(gated_s,", "max(math.inf,"),
     ),
     build_defect(
         "a gated pod does not fall back while no scheduler is active",
         "I12",
-        Edit(local_wait._wait_or_hold, "if view.falls_back", "if False"),
+        Edit(local_wait._get_head_start_s, "if view.falls_back", "if False"),
     ),
     build_defect(
         "a pod that fell back during an outage is not adopted",
@@ -33,7 +33,7 @@ OF_THE_GUARANTEE = (
     build_defect(
         "mcs keeps its gate although another gate waits to be the last one",
         "I12",
-        Edit(local_wait._give_way_to_other_gates, "if not is_gated(pod) or", "if True or"),
+        Edit(local_wait._give_way_to_other_gates, "state is not PodState.GATED", "True"),
     ),
     build_defect(
         "untried clusters do not come first",

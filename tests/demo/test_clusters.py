@@ -6,9 +6,9 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.demo.clusters import NODE_ALLOCATABLE, SYSTEM_PODS, DemoCluster
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import NODES, PODS
-from mcs.kubernetes.ownership import is_gated
 from mcs.names import Keys
 from mcs.quantities import CPU, parse
+from tests.support.pod_states import is_gated
 
 pytestmark = pytest.mark.virtual_time
 

@@ -5,7 +5,8 @@ import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.ownership import PodRole, classify_pod, find_local_placement, is_proxy
+from mcs.kubernetes.ownership import PodRole, classify_pod
+from mcs.kubernetes.pod_state import find_local_placement
 from mcs.kubernetes.pods.proxy import add_gate, restore_user_spec
 from mcs.lifecycle.gate import (
     build_local_to_remote_patch,
@@ -17,6 +18,7 @@ from mcs.names import Keys, format_placement_id
 from mcs.ports import Patch
 from mcs.testing.api_server import pod_rules
 from mcs.testing.api_server.patches import patched
+from tests.support.pod_states import is_proxy
 
 KEYS = Keys()
 GPU = {"key": "gpu", "operator": "Exists", "effect": "NoSchedule"}

@@ -7,7 +7,7 @@ import msgspec
 from mcs.events.decisions import Policy
 from mcs.kubernetes.kinds import NODES, PODS
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
-from mcs.kubernetes.ownership import find_hold, is_ungated
+from mcs.kubernetes.pod_state import PodState, get_pod_state
 from mcs.ports import Patch
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SOURCE, TARGET, SchedulerSettings
@@ -54,7 +54,7 @@ class Federation(agent_federation.Federation):
         return await eventually(holds, timeout_s=timeout_s)
 
     async def wait_until_ungated(self):
-        return await self.wait_for(lambda pod: is_ungated(pod, KEYS) and not find_hold(pod, KEYS))
+        return await self.wait_for(lambda pod: get_pod_state(pod, KEYS) is PodState.WAITING)
 
     async def kill_scheduler(self):
         await asyncio.sleep(5)

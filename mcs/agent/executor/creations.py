@@ -11,7 +11,6 @@ delegate is not wanted anymore, the executor has to wait for the timeout instead
 from __future__ import annotations
 
 import logging
-from functools import partial
 from typing import Final, NamedTuple, cast
 
 import msgspec
@@ -29,6 +28,7 @@ from mcs.agent.executor.target_defaults import add_pull_secrets_of_target, prefe
 from mcs.agent.executor.tolerations import find_missing_tolerations
 from mcs.agent.identity.token_controller import DelegateTokenController
 from mcs.agent.peers.manifests import SourcePodManifestFetcher, build_delegate
+from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.agent.source_services.controller import SourceServiceController
 from mcs.errors import (
     AlreadyExists,
@@ -43,17 +43,17 @@ from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.cluster_labels import remove_satisfied_requirements, requires_any_label
 from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata, Namespace, Pod
-from mcs.kubernetes.ownership import find_delegate_owner, find_local_placement, is_gated, is_ungated
+from mcs.kubernetes.ownership import find_delegate_owner
+from mcs.kubernetes.pod_state import UNDECIDED_STATES, find_local_placement, get_pod_state
 from mcs.kubernetes.pods.implied_tolerations import decode_user_pod_sent_to_target
 from mcs.lifecycle import rejections
 from mcs.lifecycle.delegate_reconciler import DelegateCreationState
-from mcs.lifecycle.gate import build_run_local_patch
 from mcs.names import PlacementId
 from mcs.ports import Clock, Manifest
 from mcs.projections.placement import Placement
 from mcs.runtime.lasting_failures import REPORT_AFTER_S
 from mcs.runtime.log_fields import get_placement_log_fields
-from mcs.runtime.pod_writes import get_pod_key, patch_pod
+from mcs.runtime.pod_writes import get_pod_key
 
 # A create request that got no response might still create the pod for this many seconds. By
 # default, an API server aborts a request after 60 seconds (`--request-timeout`).
@@ -262,7 +262,7 @@ class DelegateCreator:
             return DelegateCreationBlocker(
                 "the pod is being deleted, so its placement will be withdrawn", None
             )
-        if not (is_gated(pod) or is_ungated(pod, self._keys)):
+        if get_pod_state(pod, self._keys) not in UNDECIDED_STATES:
             return self._reject(placement, rejections.reject_ungated_local_pod(placement))
         self.requests.mark_sent(placement.id)
         try:
@@ -289,17 +289,15 @@ class DelegateCreator:
         """
         context = self._context
         tolerations = [] if pod.spec.node_name else find_missing_tolerations(context, pod.spec)
-        build_patch = partial(
-            build_run_local_patch, pod, PlacementId(placement.id), self._keys, tolerations
-        )
+        writer, id = PodStateWriter(self._cluster, self._keys), PlacementId(placement.id)
         if preferences := build_local_preferences(context, placement, pod):
             try:
-                await patch_pod(self._cluster, pod, build_patch(preferences))
+                await writer.run_locally(pod, id, tolerations, preferences)
             except (Forbidden, Invalid) as error:
                 _log_refused_steering(placement, error.message)
             else:
                 return
-        await patch_pod(self._cluster, pod, build_patch())
+        await writer.run_locally(pod, id, tolerations)
 
     def _prepare_manifest(
         self, placement: Placement

@@ -5,18 +5,14 @@ from __future__ import annotations
 import contextlib
 import logging
 
+from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.errors import Conflict, NotFound
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
 from mcs.lifecycle.delegate_reconciler import BindToVirtualNode, NoActionNeeded, ReturnToQueue
-from mcs.lifecycle.gate import (
-    build_held_return_patch,
-    build_undo_local_to_remote_patch,
-    build_wait_locally_patch,
-)
 from mcs.names import Keys
 from mcs.ports import Cluster
-from mcs.runtime.pod_writes import bind_to_virtual_node, get_pod_key, patch_pod
+from mcs.runtime.pod_writes import get_pod_key
 
 _logger = logging.getLogger(__name__)
 
@@ -32,17 +28,17 @@ async def apply_or_cancel_local_pod_move(
     Raises:
         ClusterError: A request failed. A retry may succeed.
     """
+    writer = PodStateWriter(cluster, keys)
     # NotFound means that the pod was deleted, and Conflict means that kube-scheduler has bound or
     # changed the pod first. Both errors can be ignored, because the pod watch reports the change.
     with contextlib.suppress(NotFound, Conflict):
         if isinstance(step, ReturnToQueue):
             # A group member must not be bound on its own, so the same patch also holds it.
             is_member = parse_pod_group_leniently(pod, keys) is not None
-            build_patch = build_held_return_patch if is_member else build_wait_locally_patch
-            await patch_pod(cluster, pod, build_patch(pod, keys))
+            await (writer.hold(pod) if is_member else writer.wait_locally(pod))
             _logger.debug("local pod %s waits for a cluster again", get_pod_key(pod))
         elif isinstance(step, BindToVirtualNode):
-            await bind_to_virtual_node(cluster, keys, pod, step.node)
+            await writer.bind_instead_of_holding(pod, step.node)
             _logger.debug("moved local pod %s to virtual node %s", get_pod_key(pod), step.node)
-        elif patch := build_undo_local_to_remote_patch(pod, keys):
-            await patch_pod(cluster, pod, patch)
+        else:
+            await writer.cancel_binding(pod)

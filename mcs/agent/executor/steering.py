@@ -14,7 +14,7 @@ from mcs.kubernetes.node_steering import (
     steer_delegate,
 )
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL
-from mcs.kubernetes.ownership import is_gated
+from mcs.kubernetes.pod_state import PodState, get_pod_state
 from mcs.kubernetes.pods.delegate_sets import find_controller
 from mcs.kubernetes.pods.steering_mark import list_user_preferences
 from mcs.names import get_pool_of_prospective_node
@@ -43,7 +43,11 @@ def build_local_preferences(context: AgentContext, placement: Placement, pod: Po
     a pod has a scheduling gate, so a required term would still apply after the reservation ends.
     """
     is_needed = placement.preferred_node or placement.avoids
-    if not is_needed or not is_gated(pod) or pod.origin is None:
+    if (
+        not is_needed
+        or get_pod_state(pod, context.keys) is not PodState.GATED
+        or pod.origin is None
+    ):
         return []
     spec = msgspec.json.decode(pod.origin.spec, type=Json)
     if list_user_preferences(spec) and find_controller(pod.metadata) is None:

@@ -11,11 +11,11 @@ from typing import Final
 
 from mcs.admission.not_elected import can_be_adopted
 from mcs.agent.context import AgentContext
+from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.errors import Conflict, Forbidden, NotFound
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.ownership import PodRole, classify_pod
-from mcs.lifecycle.gate import build_wait_locally_patch
-from mcs.runtime.pod_writes import get_pod_key, patch_pod
+from mcs.runtime.pod_writes import get_pod_key
 from mcs.settings import TARGET
 
 ADOPT_AFTER_S: Final = 5.0
@@ -61,7 +61,7 @@ class PodAdopter:
                 return pod
             if not context.cluster_status.supports_ungated_pods:
                 return UPGRADE_RETRY_S
-            await patch_pod(context.cluster, pod, build_wait_locally_patch(pod, context.keys))
+            await PodStateWriter(context.cluster, context.keys).wait_locally(pod)
         except NotFound:
             return None
         except Conflict:

@@ -13,20 +13,15 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.agent.feedback.refused_metadata import RefusedMetadataTracker
-from mcs.errors import ClusterError, Conflict, Forbidden, Invalid, NotFound
+from mcs.agent.pod_state_writer import PodStateWriter
+from mcs.errors import ClusterError, Conflict, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Condition, Pod
 from mcs.kubernetes.nodes.virtual_nodes import get_kubelet_ip
-from mcs.kubernetes.ownership import is_gated, is_ungated
+from mcs.kubernetes.pod_state import UNDECIDED_STATES, get_pod_state
 from mcs.kubernetes.pods.scale_down import build_deletion_cost_annotation
 from mcs.kubernetes.status import scheduled_condition
 from mcs.lifecycle import proxy_status
-from mcs.lifecycle.gate import (
-    build_local_to_remote_patch,
-    build_remote_binding,
-    build_run_remote_patch,
-    omit_virtual_node_toleration,
-)
 from mcs.lifecycle.proxy_reconciler import (
     BindProxy,
     CollectWorkflowResults,
@@ -39,8 +34,8 @@ from mcs.lifecycle.proxy_reconciler import (
 )
 from mcs.names import format_virtual_node_name
 from mcs.runtime.log_fields import get_proxy_log_fields
-from mcs.runtime.optional_writes import may_be_refusal, patch_pod_skipping_refused_keys
-from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod, require_version
+from mcs.runtime.optional_writes import may_be_refusal
+from mcs.runtime.pod_writes import get_pod_key, require_version
 from mcs.runtime.timestamps import format_metav1_time
 
 # If the watch has not reported a deletion after this time, the proxy is assumed to still exist.
@@ -54,6 +49,7 @@ class ProxyWriter:
 
     def __init__(self, context: AgentContext) -> None:
         self.refused = RefusedMetadataTracker(context)
+        self._states = PodStateWriter(context.cluster, context.keys)
         self._nodes = context.nodes
         self._cluster = context.cluster
         self._pods = context.pods
@@ -161,27 +157,17 @@ class ProxyWriter:
         return proxy
 
     async def _bind(self, proxy: Pod, node: str) -> Pod:
-        if is_gated(proxy) or is_ungated(proxy, self._keys):
-            build = build_run_remote_patch if is_gated(proxy) else build_local_to_remote_patch
-            patch = build(proxy, self._keys)
-            try:
-                patched = await patch_pod(self._cluster, proxy, patch)
-            except (Forbidden, Invalid):
-                # The delegate runs already, so a policy on tolerations must not stop the binding.
-                patch = omit_virtual_node_toleration(patch, proxy, self._keys)
-                patched = await patch_pod(self._cluster, proxy, patch)
-            proxy = self._remember(proxy, patched)
+        if get_pod_state(proxy, self._keys) in UNDECIDED_STATES:
+            proxy = self._remember(proxy, await self._states.prepare_binding(proxy))
         # The API server copies the annotations of a Binding to the pod, which saves a request.
         is_remote = node != format_virtual_node_name(self._pods.home)
         cost = build_deletion_cost_annotation(proxy) if is_remote else None
-        binding = build_remote_binding(proxy, node, self._keys, cost)
         try:
-            await post_to_pod(self._cluster, proxy, "binding", binding)
+            await self._states.bind(proxy, node, cost)
         except ClusterError as error:
             if not cost or isinstance(error, Conflict | NotFound) or not may_be_refusal(error):
                 raise
-            binding = build_remote_binding(proxy, node, self._keys)
-            await post_to_pod(self._cluster, proxy, "binding", binding)
+            await self._states.bind(proxy, node)
         fields = get_proxy_log_fields(proxy)
         _logger.debug("bound proxy %s to node %s", get_pod_key(proxy), node, extra=fields)
         bound = msgspec.structs.replace(
@@ -190,9 +176,7 @@ class ProxyWriter:
         return self._remember(proxy, bound)
 
     async def _patch_status(self, proxy: Pod, patch: Json, step: str) -> Pod:
-        written, refused = await patch_pod_skipping_refused_keys(
-            self._cluster, proxy, patch, self._keys, "status"
-        )
+        written, refused = await self._states.write_status(proxy, patch)
         if refused:
             self.refused.record(proxy, refused)
         phase, fields = written.status.phase, get_proxy_log_fields(proxy)

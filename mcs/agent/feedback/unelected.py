@@ -14,11 +14,12 @@ from typing import Final
 from mcs.admission.not_elected import NOT_ELECTED, explain_not_elected
 from mcs.agent.context import AgentContext
 from mcs.agent.feedback.adoption import ADOPT_AFTER_S, PodAdopter
+from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.errors import Conflict, NotFound
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pod_state import has_finalizer
 from mcs.kubernetes.status import scheduled_condition
-from mcs.kubernetes.status.status_patch import build_status_patch
 from mcs.names import SCHEDULER_NAME
 from mcs.runtime.pod_writes import patch_pod
 from mcs.runtime.timestamps import format_metav1_time
@@ -62,7 +63,7 @@ class UnelectedPodReporter:
         uid = pod.metadata.uid
         if uid in self._pods or uid in self._warned:
             return
-        if get_phase(pod).ended and not self._has_finalizer(pod):
+        if get_phase(pod).ended and not has_finalizer(pod, self._keys):
             return
         self._pods[uid] = pod
         self._queue.add_after(uid, ADOPT_AFTER_S if self._adopter.may_adopt(pod) else 0.0)
@@ -88,27 +89,17 @@ class UnelectedPodReporter:
         message = explain_not_elected(pod, namespace, self._keys)
         if pod.spec.scheduler_name == SCHEDULER_NAME and not pod.spec.node_name:
             await self._set_condition(pod, message)
-        if self._has_finalizer(pod) and not await self._remove_finalizer(pod):
+        if has_finalizer(pod, self._keys) and not await self._remove_finalizer(pod):
             return RETRY_S
         self._recorder.warn(pod, NOT_ELECTED, message)
         return None
 
-    def _has_finalizer(self, pod: Pod) -> bool:
-        """Return whether a pod still has the mcs finalizer, although it is not a proxy.
-
-        This happens when another client removes the pod's scheduling gate.
-        """
-        return self._keys.proxy_finalizer in (pod.metadata.finalizers or ())
-
     async def _remove_finalizer(self, pod: Pod) -> bool:
         """Remove the mcs finalizer, which would block deletion. Return False to request a retry."""
         meta = pod.metadata
-        # Mark the pod as local, or a restarted agent would adopt it once the finalizer is gone.
-        mark = {self._keys.force_local_annotation: "true"}
-        patch = build_status_patch(pod, annotations=mark, let_go=self._keys.proxy_finalizer)
         with contextlib.suppress(NotFound):
             try:
-                await patch_pod(self._cluster, pod, patch or {}, "status")
+                await PodStateWriter(self._cluster, self._keys).disown(pod)
             except Conflict:
                 # The patch conflicted. Retry it, unless the pod was replaced by a new pod with the
                 # same name.

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Final, assert_never
 
@@ -20,15 +21,15 @@ from mcs.agent.context import AgentContext
 from mcs.agent.feedback.feedback import ProxyFeedbackController
 from mcs.agent.local_wait.holds import HoldVerifier
 from mcs.agent.local_wait.scheduler_activity import SchedulerActivityMonitor
+from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.errors import Conflict, NotFound
 from mcs.events import Decision, Observation
-from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.ownership import PodRole, find_hold, is_gated, is_ungated
+from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pod_state import UNDECIDED_STATES, PodState, find_hold, get_pod_state
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status.delegate_start import find_permanent_refusal
-from mcs.lifecycle import gate
 from mcs.lifecycle.local_wait import (
     UNGATE_AFTER_S,
     CheckAgain,
@@ -62,6 +63,26 @@ WATCH_TIMEOUT_S: Final = 10.0
 _logger = logging.getLogger(__name__)
 
 
+@dataclass(slots=True)
+class _WaitRecord:
+    """The facts about a proxy that neither the pod nor the log shows. The times are monotonic.
+
+    Attributes:
+        trusts_gate: Whether no delayed request can remove the gate. The pod was created after this
+            agent became the leader, and this agent has never tried to remove its gate.
+        situation: The facts whose change counts as progress.
+        idle_since_s: The time at which that situation began.
+        readmitted_at_s: The time at which the scheduler stopped keeping the pod out of its source.
+        patched_version: The last resourceVersion that this controller has patched.
+    """
+
+    trusts_gate: bool = False
+    situation: object = None
+    idle_since_s: float = 0.0
+    readmitted_at_s: float = -math.inf
+    patched_version: str | None = None
+
+
 class LocalWaitController:
     """The controller that decides when the source's own scheduler may bind a proxy.
 
@@ -82,17 +103,9 @@ class LocalWaitController:
             workers=WORKERS,
             describe=self._describe,
         )
-        # The uids of the pods whose gate no delayed request can remove. These pods were created
-        # after this agent became the leader, and this agent has never tried to remove their gate.
-        self._trusted_gates: set[str] = set()
-        # The situation of each unbound proxy, and the monotonic time at which that situation began.
-        self._idle_since_s: dict[str, tuple[object, float]] = {}
-        # The resourceVersion of each pod that this controller has patched, until the watch reports
-        # a newer version.
-        self._patched: dict[str, str] = {}
+        self._writer = PodStateWriter(context.cluster, context.keys)
+        self._records: dict[str, _WaitRecord] = {}
         self._scheduler = SchedulerActivityMonitor(context.log, self._clock, self._queue.add)
-        # For each pod, the monotonic time at which other pods' reservations stopped blocking it.
-        self._unreserved_since_s: dict[str, float] = {}
         context.pods.add_event_handler(self._on_pod)
         feedback.subscribe(self._on_event)
         feedback.subscribe_to_deferrals(self._requeue_if_unbound)
@@ -109,9 +122,10 @@ class LocalWaitController:
         uid = pod.metadata.uid
         if get_phase(pod).ended:
             return False
-        if is_gated(pod) and uid in self._trusted_gates:
+        state, record = get_pod_state(pod, self._keys), self._records.get(uid)
+        if state is PodState.GATED and record is not None and record.trusts_gate:
             return True
-        if not (is_gated(pod) or is_ungated(pod, self._keys)):
+        if state not in UNDECIDED_STATES:
             return True
         is_held = find_hold(pod, self._keys) == placement.id and not pod.spec.node_name
         return is_held and self._holds.is_verified(uid, placement.id)
@@ -122,8 +136,8 @@ class LocalWaitController:
             self._forget(uid)
             return
         if event.before is None and self._pods.synced.is_set():
-            self._trusted_gates.add(uid)
-        if not pod.spec.node_name or is_ungated(pod, self._keys) or find_hold(pod, self._keys):
+            self._records[uid] = _WaitRecord(trusts_gate=True)
+        if get_pod_state(pod, self._keys) is not PodState.REMOTE or find_hold(pod, self._keys):
             self._queue.add(uid)
         else:
             self._forget(uid)
@@ -140,11 +154,8 @@ class LocalWaitController:
             self._queue.add(uid)
 
     def _forget(self, uid: str) -> None:
-        self._trusted_gates.discard(uid)
-        self._idle_since_s.pop(uid, None)
-        self._patched.pop(uid, None)
+        self._records.pop(uid, None)
         self._scheduler.remove_pod(uid)
-        self._unreserved_since_s.pop(uid, None)
         self._holds.forget(uid)
 
     def _describe(self, uid: str) -> tuple[str, LogFields]:
@@ -155,19 +166,20 @@ class LocalWaitController:
         pod = self._pods.proxies.get(uid)
         if pod is None:
             return None
-        if self._patched.pop(uid, None) == pod.metadata.resource_version:
-            self._patched[uid] = pod.metadata.resource_version
+        record = self._records.setdefault(uid, _WaitRecord())
+        if record.patched_version == pod.metadata.resource_version:
+            # The watch has not reported the result of the last patch yet.
             return None
-        view = self._build_view(self._feedback.build_view(pod))
+        view = self._build_view(self._feedback.build_view(pod), record)
         step = reconcile_local_wait(view, self._keys)
         try:
-            return await self._apply(step, view) if step is not None else None
+            return await self._apply(step, view, record) if step is not None else None
         except (NotFound, Conflict):
             # The pod was changed or deleted, which the pod watch will report.
             return WATCH_TIMEOUT_S
 
-    async def _apply(self, step: WaitStep, view: WaitView) -> float | None:
-        pod, latest, keys = view.log.proxy, view.log.latest, self._keys
+    async def _apply(self, step: WaitStep, view: WaitView, record: _WaitRecord) -> float | None:
+        pod, latest = view.log.proxy, view.log.latest
         is_supported = self._context.cluster_status.supports_ungated_pods
         match step:
             case CheckAgain():
@@ -178,59 +190,63 @@ class LocalWaitController:
                 return await self._holds.verify(pod, step.hold, node)
             case WaitLocally() | HoldPod(replace_gate=True) if not is_supported:
                 return UNGATE_AFTER_S
-            case WaitLocally():
-                await self._patch(pod, gate.build_wait_locally_patch(pod, keys))
-            case HoldPod(hold=hold, replace_gate=replace):
-                await self._patch(pod, gate.build_hold_patch(pod, hold, keys, replace_gate=replace))
-            case EndHold(keep_finalizer=keep):
-                await self._patch(pod, gate.build_end_hold_patch(pod, keys, keep_finalizer=keep))
+            case WaitLocally() | HoldPod() | EndHold():
+                await self._patch(pod, step, record)
             case FinishProxy():
-                await self._fail(pod, step)
+                await self._fail(pod, step, record)
             case _:
                 assert_never(step)
         _logger.debug("proxy %s: %s", get_pod_key(pod), step, extra=get_proxy_log_fields(pod))
         return None
 
-    async def _patch(self, pod: Pod, patch: Json) -> None:
-        uid = pod.metadata.uid
+    async def _patch(
+        self, pod: Pod, step: WaitLocally | HoldPod | EndHold, record: _WaitRecord
+    ) -> None:
         # The request may take effect at any time from now on, even if it gets no response. Stop
         # relying on the gate and the hold first, so that no manifest is sent in the meantime.
-        self._trusted_gates.discard(uid)
-        self._holds.forget(uid)
-        await patch_pod(self._context.cluster, pod, patch)
-        if self._pods.proxies.get(uid) is pod:
-            self._patched[uid] = pod.metadata.resource_version
+        record.trusts_gate = False
+        self._holds.forget(pod.metadata.uid)
+        match step:
+            case WaitLocally():
+                await self._writer.wait_locally(pod)
+            case HoldPod():
+                await self._writer.hold(pod, step.placement, replace_gate=step.replace_gate)
+            case EndHold():
+                await self._writer.end_hold(pod, keep_finalizer=step.keep_finalizer)
+        record.patched_version = pod.metadata.resource_version
 
-    async def _fail(self, pod: Pod, step: FinishProxy) -> None:
+    async def _fail(self, pod: Pod, step: FinishProxy, record: _WaitRecord) -> None:
         at = format_metav1_time(self._clock.now())
         patch = build_terminal_phase_patch(
             pod, step.phase, reason=step.reason, message=step.message, at=at
         )
         if patch is not None:
-            self._trusted_gates.discard(pod.metadata.uid)
+            record.trusts_gate = False
             await patch_pod(self._context.cluster, pod, require_version(patch, pod), "status")
             self._context.recorder.warn(pod, step.reason, step.message)
 
-    def _build_view(self, log: ProxyView) -> WaitView:
+    def _build_view(self, log: ProxyView, record: _WaitRecord) -> WaitView:
         pod, context = log.proxy, self._context
-        uid = pod.metadata.uid
+        uid, now_s = pod.metadata.uid, self._clock.monotonic()
+        self._update_record(record, log, now_s)
         view = WaitView(
             log=log,
             source=context.name,
-            idle_s=self._measure_idle_s(log),
-            trusts_gate=uid in self._trusted_gates,
+            idle_s=now_s - record.idle_since_s,
+            trusts_gate=record.trusts_gate,
             has_scheduler=self._scheduler.is_active,
-            unreserved_s=self._measure_unreserved_s(log),
+            readmitted_s=now_s - record.readmitted_at_s,
         )
         if pod.spec.node_name or (log.latest is not None and log.latest.live):
             return view
         attempts = self._feedback.ledger.list_attempts(uid)[::-1]
         refusals = (find_permanent_refusal(each.seen) for each in attempts if not each.started)
         grow_after_s = context.cluster_status.grow_after_s
+        is_gated = get_pod_state(pod, self._keys) is PodState.GATED
         return msgspec.structs.replace(
             view,
             # A new gated pod is the common case. Its spec is parsed only if the pod has to wait.
-            may_stay=(is_gated(pod) and not view.idle_s and not log.latest) or self._may_stay(pod),
+            may_stay=(is_gated and not view.idle_s and not log.latest) or self._may_stay(pod),
             age_s=self._get_age_s(pod) if log.latest else 0.0,
             scale_up_in_s=grow_after_s - self._get_age_s(pod) if grow_after_s else -math.inf,
             falls_back=context.settings.falls_back,
@@ -246,32 +262,21 @@ class LocalWaitController:
             pod, self._keys, settings.cluster, settings.all_labels
         )
 
-    def _measure_idle_s(self, log: ProxyView) -> float:
-        """Return for how long a proxy has been waiting without any progress."""
-        pod, now_s = log.proxy, self._clock.monotonic()
+    def _update_record(self, record: _WaitRecord, log: ProxyView, now_s: float) -> None:
+        """Restart a proxy's timers, and monitor the scheduler while it keeps the proxy out."""
+        pod = log.proxy
         situation = (
             (log.latest.id, log.latest.live) if log.latest else None,
             log.deferred is not None,
             bool(list_non_mcs_scheduling_gates(pod.spec)),
             pod.metadata.deletion_timestamp,
         )
-        known = self._idle_since_s.get(pod.metadata.uid)
-        if known is None or known[0] != situation:
-            known = self._idle_since_s[pod.metadata.uid] = situation, now_s
-        return now_s - known[1]
-
-    def _measure_unreserved_s(self, log: ProxyView) -> float:
-        """Return the seconds since a reservation last stopped blocking a proxy, or infinity.
-
-        This method also registers the proxy with the scheduler monitor while a reservation blocks
-        the proxy.
-        """
-        uid, now_s = log.proxy.metadata.uid, self._clock.monotonic()
+        if record.situation != situation:
+            record.situation, record.idle_since_s = situation, now_s
         if is_kept_out_by_scheduler(log.deferred, self._context.name):
-            self._scheduler.add_pod(uid)
-        elif self._scheduler.remove_pod(uid):
-            self._unreserved_since_s[uid] = now_s
-        return now_s - self._unreserved_since_s.get(uid, -math.inf)
+            self._scheduler.add_pod(pod.metadata.uid)
+        elif self._scheduler.remove_pod(pod.metadata.uid):
+            record.readmitted_at_s = now_s
 
     def _get_age_s(self, pod: Pod) -> float:
         created = pod.metadata.creation_timestamp

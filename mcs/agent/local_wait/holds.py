@@ -18,13 +18,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from mcs.admission.hold_policy import HOLD_MESSAGE, HOLD_POLICY
+from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.errors import Conflict, Forbidden
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
-from mcs.kubernetes.ownership import find_hold, is_gated
+from mcs.kubernetes.pod_state import PodState, find_hold, get_pod_state
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
-from mcs.runtime.pod_writes import bind_to_virtual_node, get_pod_key
+from mcs.runtime.pod_writes import get_pod_key
 
 SETTLE_S: Final = 2.0
 # The delay between two dry runs.
@@ -77,7 +78,8 @@ class HoldVerifier:
         uid, now_s = pod.metadata.uid, self._clock.monotonic()
         known = self._verifications.get(uid)
         if known is None or known.hold != hold:
-            known = self._verifications[uid] = _Verification(hold, now_s, is_complete=is_gated(pod))
+            is_gated = get_pod_state(pod, self._keys) is PodState.GATED
+            known = self._verifications[uid] = _Verification(hold, now_s, is_complete=is_gated)
         if known.is_complete:
             return None
         if known.refused_s is None:
@@ -121,4 +123,4 @@ class HoldVerifier:
             "bound to %s and can try no other cluster; apply the output of `mcs manifests agent`",
             *(get_pod_key(pod), HOLD_POLICY, virtual_node),
         )
-        await bind_to_virtual_node(self._cluster, self._keys, pod, virtual_node)
+        await PodStateWriter(self._cluster, self._keys).bind_instead_of_holding(pod, virtual_node)

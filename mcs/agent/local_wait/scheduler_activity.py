@@ -1,6 +1,6 @@
-"""Detects an outage of the scheduler while reservations keep pods off this cluster's nodes.
+"""Detects an outage of the scheduler while its verdicts keep pods off this cluster's nodes.
 
-Only a scheduler can end a reservation, so these pods would otherwise wait for the whole outage. An
+Only a scheduler can change a verdict, so these pods would otherwise wait for the whole outage. An
 active scheduler appends to DECISIONS every few seconds. An agent reads only the decisions about its
 own cluster, so the monitor polls the length of the stream.
 """

@@ -13,9 +13,9 @@ from typing import Final, TypeVar
 import msgspec
 
 from mcs.kubernetes.kinds import NOTHING, CamelCaseStruct, Pod, Raw, RawProxyFields
-from mcs.kubernetes.ownership import is_proxy
+from mcs.kubernetes.pod_state import may_need_delegate
 from mcs.kubernetes.pods.managed_fields import list_client_annotations
-from mcs.names import PLACEMENT, PROXY_UID, format_waiting_mark
+from mcs.names import PROXY_UID
 
 
 class _Metadata(CamelCaseStruct, frozen=True, kw_only=True):
@@ -45,20 +45,11 @@ def decode_pod(data: bytes | Raw) -> Pod:
 
 def needs_raw_fields(pod: Pod) -> bool:
     """Return whether mcs needs parts of a pod's JSON that the struct `Pod` does not decode."""
-    return _needs_raw_spec(pod) or _is_delegate(pod)
+    return may_need_delegate(pod) or _is_delegate(pod)
 
 
 def _is_delegate(pod: Pod) -> bool:
     return any(key.endswith(_DELEGATE_LABEL_SUFFIX) for key in pod.metadata.labels or ())
-
-
-def _needs_raw_spec(pod: Pod) -> bool:
-    """Return whether a pod's raw JSON must be kept because mcs may build a delegate from it."""
-    return is_proxy(pod) or any(
-        not pod.spec.node_name or value == format_waiting_mark(pod.metadata.uid)
-        for key, value in (pod.metadata.annotations or {}).items()
-        if key.endswith(f"/{PLACEMENT}")
-    )
 
 
 def attach_raw_fields(pod: P, data: bytes | Raw) -> P:
@@ -70,7 +61,7 @@ def attach_raw_fields(pod: P, data: bytes | Raw) -> P:
     if not needs_raw_fields(pod):
         return pod
     raw = _raw_pods.decode(data)
-    if not _needs_raw_spec(pod):
+    if not may_need_delegate(pod):
         written = list_client_annotations(raw.metadata.managed_fields)
         return msgspec.structs.replace(pod, client_annotations=written)
     origin = RawProxyFields(spec=raw.spec.copy(), managed_fields=raw.metadata.managed_fields.copy())

@@ -29,7 +29,7 @@ import msgspec
 
 from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json, get_dict, get_list
-from mcs.kubernetes.ownership import contains_broad_toleration
+from mcs.kubernetes.pod_state import contains_broad_toleration
 from mcs.kubernetes.pods import tolerations
 from mcs.names import GATE, PROVIDER, SCHEDULER_NAME, VIRTUAL_NODE_TAINT, is_virtual_node_name
 
@@ -181,7 +181,7 @@ def is_spec_routed_to_mcs(spec: Mapping[str, object]) -> bool:
 def is_proxy_spec(spec: Mapping[str, object]) -> bool:
     """Return whether a pod spec is that of a proxy, or was cloned from a proxy.
 
-    This is the version of `ownership.is_proxy` for admission requests.
+    Admission requests need this function, because `get_pod_state` takes a stored pod.
     """
     if has_gate(spec):
         return True

@@ -21,7 +21,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, cast
 
-from mcs.kubernetes.ownership import contains_broad_toleration
+from mcs.kubernetes.pod_state import contains_broad_toleration
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT
 
 Toleration = Mapping[str, object]

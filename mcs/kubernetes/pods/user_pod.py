@@ -31,7 +31,7 @@ from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import LAST_APPLIED, OwnerReference, Pod, RawProxyFields
 from mcs.kubernetes.objects.runtime_classes import remove_class_labels
-from mcs.kubernetes.ownership import has_waiting_mark
+from mcs.kubernetes.pod_state import has_waiting_mark
 from mcs.kubernetes.pods.admitted_identity import ADMITTED_IDENTITY, find_admitted_identity
 from mcs.kubernetes.pods.allocated_ids import (
     ADMITTED_IDS,

@@ -14,8 +14,9 @@ from typing import Final
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Container, Pod
-from mcs.kubernetes.ownership import has_proxy_toleration, is_daemon_set_pod
+from mcs.kubernetes.ownership import is_daemon_set_pod
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pod_state import has_proxy_toleration
 from mcs.kubernetes.status.reachability import is_ready
 from mcs.kubernetes.status.status_patch import build_status_patch, diff_conditions
 from mcs.names import SCHEDULER_NAME

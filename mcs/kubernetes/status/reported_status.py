@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from mcs.kubernetes.kinds import Condition, Pod
-from mcs.kubernetes.ownership import find_local_placement
+from mcs.kubernetes.pod_state import LOCAL_STATES, get_pod_state
 from mcs.kubernetes.pods.mirror_record import (
     LABEL_PREFIX,
     NODE_TOPOLOGY_LABELS,
@@ -27,7 +27,7 @@ from mcs.names import Keys
 def build_reported_status(pod: Pod, keys: Keys) -> DelegateStatus:
     """Return the status to write to the log for a delegate or a local pod."""
     status = hide_hook_failures(extract_delegate_status(remove_mirrored_conditions(pod, keys)))
-    if find_local_placement(pod, keys) is not None:
+    if get_pod_state(pod, keys) in LOCAL_STATES:
         # No proxy shows the status of a local pod, so its resources would only enlarge the log.
         return replace(
             status,

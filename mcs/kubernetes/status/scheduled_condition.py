@@ -13,8 +13,8 @@ from typing import Final
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
-from mcs.kubernetes.ownership import is_gated, is_routed_to_mcs
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pod_state import is_hidden_from_kube_scheduler
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.container_statuses import diff_container_statuses
@@ -31,8 +31,7 @@ _MAX_MESSAGE: Final = 1000
 
 def build_waiting_condition(proxy: Pod, reason: str, message: str) -> Condition:
     """Build the condition of a waiting proxy, which is either `PodScheduled` or `Ready`."""
-    has_no_other_scheduler = is_gated(proxy) or is_routed_to_mcs(proxy)
-    type = POD_SCHEDULED if has_no_other_scheduler and not proxy.spec.node_name else READY
+    type = POD_SCHEDULED if is_hidden_from_kube_scheduler(proxy) else READY
     return Condition(type=type, status="False", reason=reason, message=message[:_MAX_MESSAGE])
 
 

@@ -25,14 +25,8 @@ from mcs.events.constraints import Constraints
 from mcs.events.observations import PodObserved
 from mcs.kubernetes.kinds import PODS, Metadata, Pod, PodSpec
 from mcs.kubernetes.observations import observe_pod
-from mcs.kubernetes.ownership import (
-    DelegateOwner,
-    PodRole,
-    classify_pod,
-    find_delegate_owner,
-    find_local_placement,
-    is_ungated,
-)
+from mcs.kubernetes.ownership import DelegateOwner, PodRole, classify_pod, find_delegate_owner
+from mcs.kubernetes.pod_state import UNGATED_STATES, find_local_placement, get_pod_state
 from mcs.kubernetes.pods.constraints import extract_scheduling_constraints
 from mcs.names import ClusterName, Keys
 from mcs.ports import Clock, Cluster
@@ -318,7 +312,9 @@ class PodInformer:
     def _set_pod(self, uid: str, entry: PodWithRole) -> None:
         # The source's own scheduler can bind a proxy that has lost its gate. Until that pod has a
         # local placement, it needs and uses capacity like any pod that mcs does not manage.
-        is_ordinary = entry.role is PodRole.PROXY and is_ungated(entry.pod, self._keys)
+        is_ordinary = (
+            entry.role is PodRole.PROXY and get_pod_state(entry.pod, self._keys) in UNGATED_STATES
+        )
         self._update_usage(uid, _compute_usage(entry.pod) if is_ordinary else None)
         cached = self._by_uid.get(uid, entry)
         table, former_delegate = self._tables[entry.role], None

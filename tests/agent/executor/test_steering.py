@@ -16,7 +16,7 @@ from mcs.events.decisions import PodPlaced, Policy
 from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.kinds import NODES, PODS
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL, parse_node_pool_option
-from mcs.kubernetes.ownership import find_local_placement
+from mcs.kubernetes.pod_state import find_local_placement
 from mcs.kubernetes.pods.steering_mark import PREFERRED
 from mcs.kubernetes.pool_affinity import list_required_terms
 from mcs.ports import Patch, Stream

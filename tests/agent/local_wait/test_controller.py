@@ -12,12 +12,13 @@ from mcs.agent.local_wait.holds import ENFORCEMENT_TIMEOUT_S
 from mcs.errors import Conflict, Unreachable
 from mcs.events.decisions import Policy
 from mcs.kubernetes.kinds import NODES, PODS
-from mcs.kubernetes.ownership import find_hold, find_local_placement, is_gated, is_ungated
+from mcs.kubernetes.pod_state import find_hold, find_local_placement
 from mcs.lifecycle.local_wait import AUTOSCALER_REACTION_S, NO_DECISION_S, UNGATE_AFTER_S
 from mcs.ports import Patch
 from mcs.testing.api_server import pod_rules
 from tests.support.local_wait_federation import GANG, Federation
 from tests.support.members import KEYS
+from tests.support.pod_states import is_gated, is_ungated
 from tools.polling import eventually
 
 

@@ -9,10 +9,10 @@ import asyncio
 import pytest
 
 from mcs.kubernetes.kinds import CONFIG_MAPS, PODS
-from mcs.kubernetes.ownership import is_gated
 from mcs.lifecycle.local_wait import CANNOT_FOLLOW_S, FOLLOW_GROUP_S
 from tests.support import local_wait_federation
 from tests.support.members import KEYS
+from tests.support.pod_states import is_gated
 from tools.polling import eventually
 
 RAY = {"ray.io/cluster": "ray"}

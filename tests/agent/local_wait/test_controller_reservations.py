@@ -13,11 +13,12 @@ from mcs.agent.local_wait.scheduler_activity import POLL_S
 from mcs.events.decisions import Policy
 from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
-from mcs.kubernetes.ownership import find_hold, is_gated
+from mcs.kubernetes.pod_state import find_hold
 from mcs.lifecycle.local_wait import NO_DECISION_S, UNGATE_AFTER_S
 from mcs.testing.nodes import add_node
 from tests.support.local_wait_federation import Federation
 from tests.support.members import KEYS
+from tests.support.pod_states import is_gated
 from tools.polling import eventually
 
 

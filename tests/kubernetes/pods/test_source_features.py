@@ -7,10 +7,10 @@ from mcs.admission.not_elected import can_be_adopted, explain_not_elected
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.kinds import Metadata, Namespace
 from mcs.kubernetes.observations import observe_proxy
-from mcs.kubernetes.ownership import is_proxy
 from mcs.kubernetes.pods.source_features import SOURCE_FEATURE
 from mcs.names import OPEN_NAMESPACE
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
+from tests.support.pod_states import is_proxy
 
 LABELS = {CLUSTER_NAME_LABEL: "c1"}
 ISTIO = {"initContainers": [{"name": "istio-proxy", "restartPolicy": "Always"}]}

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from mcs.admission.elected_pods import admit_pod
-from mcs.kubernetes.ownership import PodRole, classify_pod, is_ungated
+from mcs.kubernetes.ownership import PodRole, classify_pod
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.lifecycle.gate import (
@@ -18,6 +18,7 @@ from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
 from tests.kubernetes.daemon_pods import daemon_manifest
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
+from tests.support.pod_states import is_ungated
 
 VIRTUAL, UNREACHABLE = PROXY_TOLERATIONS
 LIMITED = {**UNREACHABLE, "tolerationSeconds": 20}

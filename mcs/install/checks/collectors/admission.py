@@ -22,7 +22,7 @@ from mcs.install.checks.cluster_facts import PodRejection, WebhookFacts
 from mcs.kubernetes.drift import build_drift_patch
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import CA, CERTIFICATE, PODS, SECRETS, WEBHOOKS, Kind, Object
-from mcs.kubernetes.ownership import is_proxy
+from mcs.kubernetes.pod_state import PROXY_STATES, get_pod_state
 from mcs.names import NO_CLUSTER, Keys
 from mcs.networking.gateway_slices import ENDPOINT_SLICES, SERVICE_NAME_LABEL
 from mcs.ports import Cluster
@@ -178,7 +178,7 @@ async def find_elected_pod_admission_problem(cluster: Cluster, namespace: str, k
         # The API server's error quotes the name of the failing webhook. The names of the mcs
         # webhooks end with the annotation domain.
         return error.message if f'.{keys.domain}"' in error.message else ""
-    if is_proxy(pod):
+    if get_pod_state(pod, keys) in PROXY_STATES:
         return ""
     return "the webhook did not turn the pod into a proxy"
 
