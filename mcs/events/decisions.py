@@ -315,6 +315,22 @@ class PodDeferred(ProxyDecision, tag="pod.deferred", frozen=True, kw_only=True):
     recovery: GroupRecovery | None = None
 
 
+class GroupChanged(ProxyDecision, tag="group.changed", frozen=True, kw_only=True):
+    """The decision on how to proceed with a pod group that runs only in part.
+
+    The pod is a member that cannot start, or that could not start earlier.
+
+    Attributes:
+        group: The name of the group.
+        run: The number of the group's run.
+        recovery: The group's new state, or None if the group no longer runs in part.
+    """
+
+    group: str
+    run: Count = 0
+    recovery: GroupRecovery | None = None
+
+
 class ReservedNode(EventPart, frozen=True, kw_only=True):
     """A node on which the requests of one or more waiting pods are reserved.
 
@@ -533,6 +549,7 @@ Decision = (
     | PolicyActivated
     | PodPlaced
     | PodDeferred
+    | GroupChanged
     | NodesReserved
     | NodesReleased
     | PlacementWithdrawn

@@ -31,6 +31,7 @@ class Group(EventPart, frozen=True, kw_only=True):
         revision: The version of the pod template, if the workload replaces its pods in rollouts.
         retries: How many more pods of the workload can be evicted, and are certain to be replaced.
         elastic: Whether the workload keeps working while members are missing, as Ray and Spark do.
+        pinned: Whether the member's annotation names a cluster, which also binds its replacement.
     """
 
     name: str
@@ -46,6 +47,7 @@ class Group(EventPart, frozen=True, kw_only=True):
     revision: SinceSchema13[str] = ""
     retries: SinceSchema13[Count] = 0
     elastic: SinceSchema13[bool] = False
+    pinned: SinceSchema13[bool] = False
 
     @property
     def owner_kind(self) -> str:
@@ -115,14 +117,12 @@ class GroupObstacle(StrEnum):
         RETRY_LIMIT: The evictions would make a Job exceed its retry limit.
         STILL_WORKING: The running members make progress, which a restart would discard.
         EVICTION_DENIED: The evictions are overdue, usually because of a PodDisruptionBudget.
-        DISABLED: The policy allows no restarts.
     """
 
     NOT_REPLACED = "not-replaced"
     RETRY_LIMIT = "retry-limit"
     STILL_WORKING = "still-working"
     EVICTION_DENIED = "eviction-denied"
-    DISABLED = "disabled"
 
 
 class GroupRecovery(EventPart, frozen=True, kw_only=True):
@@ -135,6 +135,7 @@ class GroupRecovery(EventPart, frozen=True, kw_only=True):
         pods: The names of the first members that are in the way, if there is an obstacle.
         count: The number of members that have to leave their cluster.
         workload: The `Group.workload` that the obstacle concerns.
+        is_overdue: Whether a degraded group has passed its time limit, and fits nowhere else.
     """
 
     state: GroupState
@@ -143,3 +144,4 @@ class GroupRecovery(EventPart, frozen=True, kw_only=True):
     pods: tuple[str, ...] = ()
     count: Count = 0
     workload: str = ""
+    is_overdue: bool = False

@@ -25,6 +25,7 @@ from mcs.events.decisions import (
 from mcs.events.forecasts import Forecast, NoForecastCause
 from mcs.events.node_pools import NodePoolObserved
 from mcs.kubernetes.pods.source_features import SOURCE_FEATURE, describe_feature
+from mcs.lifecycle.group_text import format_recovery
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
 NO_FORECAST: Final = "starts at an unknown time: too few earlier runs of the current workloads"
@@ -147,6 +148,8 @@ def format_deferral(event: PodDeferred) -> str:
 
     Clusters that the pod's pin excludes come last, because long messages are truncated.
     """
+    if event.recovery is not None and event.recovery.target:
+        return f"its group {format_recovery(event.recovery, event.namespace)}"
     if event.group is not None:
         return format_group_verdict(event.group)
     if not event.reasons:

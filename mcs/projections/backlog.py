@@ -278,9 +278,14 @@ class ProxyTable:
         """
         for uid, proxy in list(self.proxies.items()):
             if proxy.deferred is not None and proxy.can_be_held:
-                proxy.deferred = proxy.deferred_group = None
-                proxy.deferred_class = ""
-                self.refresh_phase_and_indexes(uid)
+                self.forget_waiting_reasons(uid)
+
+    def forget_waiting_reasons(self, uid: str) -> None:
+        """Make the scheduler evaluate and defer a waiting pod again."""
+        proxy = self.proxies[uid]
+        proxy.deferred = proxy.deferred_group = None
+        proxy.deferred_class = ""
+        self.refresh_phase_and_indexes(uid)
 
     def request_release(self, source: str, namespace: str, name: str) -> None:
         """Record an operator's request to release the proxies with this name."""

@@ -13,6 +13,7 @@ from mcs.events.decisions import (
     CompactionStarted,
     Decision,
     DelegateUpdated,
+    GroupChanged,
     NodesReleased,
     NodesReserved,
     PlacementRestated,
@@ -29,6 +30,8 @@ from mcs.events.decisions import (
 from mcs.names import VIRTUAL_NODE_PREFIX
 from mcs.projections.backoff import NodePoolBackoffKey
 from mcs.projections.failed_gangs import record_gang_failure
+from mcs.projections.group_records import GroupRecordsDump
+from mcs.projections.groups import GroupMembers
 from mcs.projections.node_limits import limit_stored_nodes
 from mcs.projections.tables import ProjectionTables
 
@@ -81,6 +84,8 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
             state.backlog.record_waiting_reasons(
                 event.uid, event.reasons, event.group, event.equivalence_class
             )
+        case GroupChanged():
+            _change_group(state, event, sequence)
         case NodesReserved() | NodesReleased():
             _fold_node_reservation(state, event)
         case PlacementWithdrawn():
@@ -104,6 +109,16 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
             state.rests.remove_cluster(event.cluster)
             state.ledger.mark_target_removed(event.cluster)
             state.backlog.remove_cluster(event.cluster, state.observed.sequence + 1)
+        case _:
+            _fold_compaction(state, event, sequence)
+
+
+def _fold_compaction(
+    state: ProjectionTables,
+    event: CompactionStarted | PlacementRestated | CompactionCompleted,
+    sequence: int,
+) -> None:
+    match event:
         case PlacementRestated():
             # During a compaction, the scheduler writes existing placements to the log again. The
             # ledger already contains this placement and needs no update. Only record how far the
@@ -116,6 +131,16 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
             state.compaction.record_completion()
         case _:
             assert_never(event)
+
+
+def _change_group(state: ProjectionTables, event: GroupChanged, sequence: int) -> None:
+    key = (event.source, event.namespace, event.group, event.run)
+    members = state.backlog.queue.groups.get(key) or GroupMembers()
+    size = len(members.waiting) + len(members.list_active_placements(state.ledger))
+    state.groups.apply(event, sequence, size, state.elapsed_ms)
+    # The waiting members need a new deferral, which shows the group's new state to their users.
+    for *_, uid in list(members.waiting):
+        state.backlog.forget_waiting_reasons(uid)
 
 
 def _fold_node_reservation(state: ProjectionTables, event: NodesReserved | NodesReleased) -> None:
@@ -139,6 +164,7 @@ def _withdraw(state: ProjectionTables, event: PlacementWithdrawn) -> None:
     proxy, failure = state.backlog.proxies.get(event.uid), event.gang_failure
     if proxy is not None and failure is not None and failure.evicts:
         record_gang_failure(state, proxy, event.target, failure.problem)
+        state.groups.record_eviction(proxy.group_key, state.elapsed_ms)
     state.backlog.note_placement_change(event.uid)
     if event.node:
         state.backlog.pin_to_target(event.uid, event.node.removeprefix(VIRTUAL_NODE_PREFIX))
@@ -161,3 +187,5 @@ def _activate(state: ProjectionTables, event: PolicyActivated) -> None:
         state.inventory.prospects.remove_cluster("")
     if not state.features.shared_reasons:
         state.backlog.stop_sharing()
+    if not state.features.group_recovery:
+        state.groups.restore(GroupRecordsDump())

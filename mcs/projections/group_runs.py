@@ -39,7 +39,10 @@ MAX_GATHER_MS: Final = 10_000
 It must be well below `local_wait.NO_DECISION_S`, after which an agent starts the pods by itself.
 """
 
-_KINDS_WITHOUT_RUNS: Final = frozenset({"", "ReplicaSet", "ReplicationController", "StatefulSet"})
+REPLICA_CONTROLLERS: Final = frozenset({"ReplicaSet", "ReplicationController", "StatefulSet"})
+"""The owner kinds whose pods never finish, and are replaced one after another."""
+
+_KINDS_WITHOUT_RUNS: Final = REPLICA_CONTROLLERS | {""}
 """The owner kinds that do not separate runs, because one gang often has several such owners.
 
 The empty string stands for pods without an owner.

@@ -8,6 +8,8 @@ from sortedcontainers import SortedList
 
 from mcs.events.groups import Group
 from mcs.projections.equivalence import QueueOrder
+from mcs.projections.ledger import Ledger
+from mcs.projections.placement import Placement
 
 GroupName = tuple[str, str, str]
 """The source, namespace and name of a pod group."""
@@ -35,11 +37,16 @@ class GroupMembers:
         self.settling: set[str] = set()
         self.owners: Counter[str] = Counter()
         self._orders: dict[str, QueueOrder] = {}
+        # The creation time of each member that has a revision.
+        self._created: dict[str, str] = {}
 
     @property
     def size(self) -> int:
-        """The number of pods to place at once, which is the largest size that a member declares."""
-        return max(group.size for group in self.declared.values())
+        """The number of pods to place at once: the largest size that a current member declares."""
+        sizes = {group.size for group in self.declared.values()}
+        if len(sizes) > 1 and (outdated := self.find_outdated()):
+            sizes = {group.size for uid, group in self.declared.items() if uid not in outdated}
+        return max(sizes)
 
     @property
     def may_span_clusters(self) -> bool:
@@ -67,6 +74,30 @@ class GroupMembers:
             return False
         return len(self.ended) == len(self.declared) or len(self.ended) >= self.size
 
+    @property
+    def is_partly_placed(self) -> bool:
+        """Whether some members wait while others run or are about to run."""
+        return bool(self.waiting) and len(self.served) > len(self.ended)
+
+    def list_active_placements(self, ledger: Ledger) -> list[Placement]:
+        """Return the placements of the members that run or are about to run, sorted by UID."""
+        placements = map(ledger.get_live_placement, sorted(self.served.keys() - self.ended))
+        return [each for each in placements if each is not None and not each.deleting]
+
+    def find_outdated(self) -> set[str]:
+        """Return the UIDs of the members that a rollout of their workload is going to replace."""
+        # An old ReplicaSet still replaces its own pods. The newest revision is therefore the one
+        # that appeared last, and not the revision of the newest pod.
+        appeared: dict[tuple[str, str], str] = {}
+        for uid, created in self._created.items():
+            key = self.declared[uid].workload, self.declared[uid].revision
+            appeared[key] = min(appeared.get(key, created), created)
+        newest = dict(sorted(appeared, key=lambda key: (appeared[key], key)))
+        if len(newest) == len(appeared):
+            return set()
+        groups = ((uid, self.declared[uid]) for uid in self._created)
+        return {uid for uid, group in groups if group.revision != newest[group.workload]}
+
     def set_member(
         self,
         uid: str,
@@ -76,6 +107,7 @@ class GroupMembers:
         served: bool,
         ended: bool = False,
         settling: bool = False,
+        created: str = "",
     ) -> None:
         """Add or update a member.
 
@@ -86,10 +118,13 @@ class GroupMembers:
             served: Whether it is placed or has ended.
             ended: Whether it has ended.
             settling: Whether it is so new that its owner may create further pods.
+            created: Its creation timestamp.
         """
         self.remove(uid)
         self.declared[uid] = group
         self.owners[group.owner] += 1
+        if group.revision:
+            self._created[uid] = created
         if sort_key is not None:
             self.waiting.add(sort_key)
             self._orders[uid] = sort_key
@@ -108,6 +143,7 @@ class GroupMembers:
         self.owners[group.owner] -= 1
         if not self.owners[group.owner]:
             del self.owners[group.owner]
+        self._created.pop(uid, None)
         self.served.pop(uid, None)
         self.ended.discard(uid)
         self.settling.discard(uid)

@@ -213,6 +213,8 @@ def _observe_proxy(
     if group and event.uid not in backlog.proxies and state.features.group_runs:
         name = (frame.cluster, event.namespace, group.name)
         run = choose_run(backlog.queue.runs.get(name, {}), group)
+        if (*name, run) not in backlog.queue.groups:
+            state.groups.begin_run(name)
     active = state.features
     features = active if frame.schema >= state.schema else get_features(frame.schema)
     backlog.observe(
@@ -242,8 +244,11 @@ def _fold_delegate(
         return None
     if state.rests.known and known.seen is None and isinstance(event, DelegateObserved):
         state.rests.end(TargetBackoffKey(target, known.source, known.namespace))
+    had_ended = known.stage >= ENDED
     placement = state.ledger.apply(event, elapsed_ms=state.elapsed_ms)
     assert placement is not None
+    if placement.stage >= ENDED and not had_ended:
+        _record_gang_success(state, placement)
     state.backlog.note_placement_change(placement.uid)
     match event:
         case DelegateDelayed():
@@ -278,6 +283,20 @@ def _fold_delegate(
         case _:
             assert_never(event)
     return None
+
+
+def _record_gang_success(state: ProjectionTables, placement: Placement) -> None:
+    """Count a gang member that has succeeded, so that it still counts after its deletion."""
+    proxy = state.backlog.proxies.get(placement.uid)
+    if proxy is None or proxy.group is None or not state.features.group_recovery:
+        return
+    # A pod that exits cleanly while it is being deleted has the phase Succeeded, but is replaced.
+    if (
+        proxy.group.size > 1
+        and placement.has_succeeded
+        and not (placement.deleting or proxy.deleting)
+    ):
+        state.groups.record_success(proxy.group_key[:3], proxy.group.owner)
 
 
 def _record_run(state: ProjectionTables, placement: Placement) -> None:

@@ -132,8 +132,18 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         return self.runs_locally and self.seen is not None and bool(self.seen.node)
 
     @property
+    def is_immovable(self) -> bool:
+        """Whether the pod can no longer be withdrawn to try another cluster."""
+        return self.started or self.is_bound_locally
+
+    @property
+    def has_succeeded(self) -> bool:
+        """Whether the delegate has ended with the phase Succeeded."""
+        return self.phase is Phase.SUCCEEDED or self.end is End.SUCCEEDED
+
+    @property
     def is_due_for_eviction(self) -> bool:
-        """Whether the source must evict the pod, because its gang has started only in part."""
+        """Whether the source must evict the pod, because its group runs only in part."""
         if self.gang_failure is None or not self.gang_failure.evicts:
             return False
         is_running = self.stage < ENDED and self.intent is WITHDRAWN_IF_UNSTARTED

@@ -34,6 +34,7 @@ class SchedulingQueue:
         runs: The same objects by the name of the group, and then by the number of the run.
         settling: The `Proxy.settles_ms` and the UID of each group member that has such a time.
         requeued: The UIDs of the group members that wait again after a placement has failed.
+        partly_placed: The runs in which some members wait while others are placed.
         now_ms: The current log time, against which back-offs expire.
         namespaces: The number of equivalence classes with waiting proxies, by source and namespace.
         changes: The UIDs of the proxies that have changed, or whose placement has changed.
@@ -46,6 +47,7 @@ class SchedulingQueue:
         self.runs: dict[GroupName, dict[int, GroupMembers]] = {}
         self.settling: SortedList[tuple[int, str]] = SortedList()
         self.requeued: set[str] = set()
+        self.partly_placed: set[GroupKey] = set()
         self.now_ms = 0
         self.namespaces: dict[tuple[str, str], int] = {}
         self.changes: ChangeLog[str] = ChangeLog()
@@ -165,7 +167,10 @@ class SchedulingQueue:
             served=proxy.phase is not WAITING,
             ended=proxy.ended,
             settling=bool(proxy.settles_ms),
+            created=proxy.created,
         )
+        if members.is_partly_placed:
+            self.partly_placed.add(key)
         self._group_by_uid[uid] = key, proxy.settles_ms
         if proxy.settles_ms:
             self.settling.add((proxy.settles_ms, uid))
@@ -176,6 +181,8 @@ class SchedulingQueue:
         self.settling.discard((settles_ms, uid))
         self.requeued.discard(uid)
         self.groups[key].remove(uid)
+        if not self.groups[key].is_partly_placed:
+            self.partly_placed.discard(key)
         if not self.groups[key].declared:
             name, run = key[:3], key[3]
             del self.groups[key], self.runs[name][run]

@@ -18,6 +18,7 @@ from mcs.events.event import LogPosition
 from mcs.projections.backlog import ProxyTableDump
 from mcs.projections.backoff import BackoffTable
 from mcs.projections.compaction import CompactionProgress
+from mcs.projections.group_records import GroupRecordsDump
 from mcs.projections.inventory_dump import InventoryDump
 from mcs.projections.ledger import LedgerDump
 from mcs.projections.membership import ClusterMember
@@ -78,6 +79,7 @@ class _StateDump(msgspec.Struct, kw_only=True):
     node_reservations: dict[str, NodesReserved] = {}
     last_cycle_ms: int = 0
     history: list[WorkloadPastRuns] = []
+    groups: GroupRecordsDump = msgspec.field(default_factory=GroupRecordsDump)
 
 
 _encoder = msgspec.json.Encoder()
@@ -92,6 +94,7 @@ def serialize_state(state: State) -> bytes:
             inventory=state.inventory.dump(),
             objects=state.objects.dump(),
             backlog=state.backlog.dump(),
+            groups=state.groups.dump(),
             history=state.history.dump(),
             ledger=state.ledger.dump(),
             commands=list(state.commands),
@@ -116,6 +119,7 @@ def deserialize_state(data: bytes) -> State:
     state.objects.restore(dumped.objects)
     state.ledger.restore(dumped.ledger)
     state.backlog.restore(dumped.backlog, dumped.elapsed_ms)
+    state.groups.restore(dumped.groups)
     state.history.restore(dumped.history)
     state.commands = dict.fromkeys(dumped.commands)
     for name in _PLAIN_FIELDS:

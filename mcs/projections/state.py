@@ -291,7 +291,7 @@ class State(ProjectionTables):
             self.membership.digest(),
             *self.inventory.digest(),
             self.objects.digest(),
-            self.backlog.digest(),
+            self.backlog.digest() + self.groups.digest(),
             self.ledger.digest(),
             msgspec.json.encode(scalars, order="sorted").decode(),
         )

@@ -8,6 +8,7 @@ from mcs.events.features import SCHEMAS_WITH_NEW_STATE, SchemaFeatures, get_feat
 from mcs.projections.backlog import ProxyTable
 from mcs.projections.backoff import BackoffTable, NodePoolBackoffKey, TargetBackoffKey
 from mcs.projections.compaction import CompactionProgress
+from mcs.projections.group_records import GroupRecords
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
 from mcs.projections.membership import Membership
@@ -43,6 +44,7 @@ class ProjectionTables:
         self.node_reservations: dict[str, NodesReserved] = {}
         self.ledger = Ledger()
         self.backlog = ProxyTable(self.ledger)
+        self.groups = GroupRecords(self.backlog.queue.runs)
         self.history = RunHistory()
         self.policy = Policy()
         self.rules = 0

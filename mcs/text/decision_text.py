@@ -18,6 +18,7 @@ from mcs.events.decisions import (
     DelegateUpdated,
     Excluded,
     Fits,
+    GroupChanged,
     NodesReleased,
     NodesReserved,
     PlacementRestated,
@@ -32,6 +33,7 @@ from mcs.events.decisions import (
     SchedulerHeartbeat,
     Verdict,
 )
+from mcs.lifecycle.group_text import format_recovery
 from mcs.lifecycle.reason_text import (
     NO_CLUSTER,
     format_group_verdict,
@@ -75,12 +77,19 @@ def describe_decision(event: Decision) -> StyledText:
             return _describe_placement(event)
         case ProxyEvicted() | ProxyReleased():
             return _describe_proxy_end(event)
-        case NodesReserved() | NodesReleased():
-            return describe_reservation_event(event)
+        case GroupChanged() | NodesReserved() | NodesReleased():
+            return _describe_long_wait(event)
         case ClusterLost() | ClusterRecovered() | ClusterRemoved():
             return _describe_cluster_change(event)
         case _:
             return _describe_compaction(event)
+
+
+def _describe_long_wait(event: GroupChanged | NodesReserved | NodesReleased) -> StyledText:
+    if not isinstance(event, GroupChanged):
+        return describe_reservation_event(event)
+    progress = format_recovery(event.recovery, event.namespace)
+    return build_text("pod group ", verb(event.group), f" {progress}")
 
 
 def _describe_cluster_change(event: ClusterLost | ClusterRecovered | ClusterRemoved) -> StyledText:

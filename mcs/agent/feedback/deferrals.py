@@ -9,6 +9,7 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Final
 
 from mcs.events.decisions import PodDeferred
@@ -18,6 +19,8 @@ from mcs.ports import Clock
 # does other work between the batches.
 BATCH_SIZE: Final = 100
 BATCH_INTERVAL_S: Final = 0.001
+
+_get_content: Final = attrgetter("reasons", "group", "recovery")
 
 
 @dataclass(slots=True)
@@ -58,7 +61,7 @@ class DeferralIndex:
             shared.uids[event.uid] = None
         if event.equivalence_class:
             self._by_class[event.equivalence_class] = shared
-        if (shared.event.reasons, shared.event.group) == (event.reasons, event.group):
+        if _get_content(shared.event) == _get_content(event):
             return (event.uid,)
         shared.event = event
         return shared.uids.keys()

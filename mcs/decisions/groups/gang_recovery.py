@@ -12,8 +12,8 @@ reason that mcs does not model.
     the same without such a cluster                    the same, but only after `grow_within_s`
     the gang has become complete after all             cancel the evictions that are still due
 
-This applies only to the pods with which a gang starts. A replacement or an additional pod that
-cannot start never ends a running gang.
+This applies only to the pods with which a gang starts. For a replacement or an additional pod that
+cannot start, see `group_lifecycle`.
 """
 
 from __future__ import annotations
@@ -24,19 +24,18 @@ from typing import Final, NamedTuple
 import msgspec
 
 from mcs.decisions.capacity.scale_up import get_scale_up_timeout_s
-from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.groups.gang_capacity import FreeGangCapacity
 from mcs.decisions.groups.gang_scheduling import (
     book_in_other_cluster,
     has_lost_member_before_start,
-    list_active_placements,
 )
+from mcs.decisions.groups.group_states import find_irreplaceable
 from mcs.decisions.upkeep.withdrawals import build_withdrawal
 from mcs.events.decisions import PlacementWithdrawn, TerminationCause
 from mcs.events.groups import GangFailure, GangStart
 from mcs.projections.equivalence import EquivalenceClass
-from mcs.projections.groups import GroupKey, GroupMembers
+from mcs.projections.groups import GroupMembers
 from mcs.projections.placement import WANTED, WITHDRAWN, Placement
 from mcs.projections.state import State
 
@@ -68,48 +67,42 @@ class StartingGang(NamedTuple):
         return failed + [each for each in self.founders if each.is_delegate_stuck]
 
 
-def end_failed_gang_starts(
-    state: State, evaluator: Evaluator, budget: CycleBudget
-) -> set[GroupKey] | None:
-    """Withdraw the gangs that cannot start as a whole.
-
-    Returns:
-        The gangs that were withdrawn, or None if the cycle is full.
-    """
-    ended: set[GroupKey] = set()
-    if not state.features.group_runs or not state.backlog.queue.groups:
-        return ended
-    for key in sorted(set(_find_troubled_gangs(state))):
-        gang = _inspect(state, state.backlog.queue.groups[key])
-        if gang is None:
-            continue
-        if gang.is_complete:
-            events = _cancel_evictions(gang)
-        elif any(each.started for each in gang.active):
-            events = _end_partial_start(state, evaluator, gang)
-        else:
-            events = _end_incomplete_start(gang)
-        # A withdrawal is larger than a placement, so the withdrawals of a very large gang may need
-        # several cycles.
-        if not all(budget.try_add_decision(event) for event in events):
-            return None
-        if events:
-            ended.add(key)
-    return ended
+def end_failed_start(
+    state: State, evaluator: Evaluator, members: GroupMembers
+) -> list[PlacementWithdrawn]:
+    """Return the withdrawals that are due if a gang cannot start as a whole."""
+    gang = _inspect(state, members)
+    if gang is None:
+        return []
+    if gang.is_complete:
+        return cancel_evictions(gang.active)
+    if any(each.started for each in gang.active):
+        return _end_partial_start(state, evaluator, gang) if _may_evict(state, gang) else []
+    return _end_incomplete_start(gang)
 
 
-def _find_troubled_gangs(state: State) -> Iterator[GroupKey]:
-    """Yield the group of each member that is stuck, or that waits for a placement again."""
-    queue, placements = state.backlog.queue, state.ledger.placements
-    for uid in (*queue.requeued, *(placements[id].uid for id in state.ledger.attention)):
-        proxy = state.backlog.proxies.get(uid)
-        if proxy is not None and proxy.group is not None and proxy.counts_as_group_member:
-            yield proxy.group_key
+def is_start_pending(state: State, members: GroupMembers) -> bool:
+    """Return whether a gang has started in part, and the time limits of its start still apply."""
+    gang = _inspect(state, members)
+    if gang is None or gang.is_complete or not (gang.blocked and _may_evict(state, gang)):
+        return False
+    if all(each.is_due_for_eviction for each in gang.active if each.started):
+        return False
+    longest_s = max(state.policy.grow_within_s, state.policy.stuck_after_s)
+    return _find_overdue(state, gang, longest_s, factor=2) is None
+
+
+def _may_evict(state: State, gang: StartingGang) -> bool:
+    """Return whether controllers would replace the members that can no longer be withdrawn."""
+    groups = {e.uid: gang.members.declared[e.uid] for e in gang.active if e.is_immovable}
+    # An older agent reports a pod's owner, but not whether that owner replaces the pod.
+    known = [uid for uid, group in groups.items() if group.workload or not group.owner]
+    return not (state.features.group_recovery and find_irreplaceable(gang.members, known))
 
 
 def _inspect(state: State, members: GroupMembers) -> StartingGang | None:
     """Return the state of a gang's start, or None if the gang is not placed or is unreachable."""
-    active, ledger = list_active_placements(state, members), state.ledger
+    active, ledger = members.list_active_placements(state.ledger), state.ledger
     starts = [start for each in active if (start := _find_start(state, each.uid)) is not None]
     latest = [
         each for uid in sorted(members.declared) if (each := ledger.get_latest_placement(uid))
@@ -127,7 +120,7 @@ def _inspect(state: State, members: GroupMembers) -> StartingGang | None:
     is_complete = sum(each.started for each in latest) >= members.size
     if members.is_inferred:
         # Plain pods would not be evicted after a partial start, so the first start is final.
-        is_complete = any(each.started or each.is_bound_locally for each in active)
+        is_complete = any(each.is_immovable for each in active)
     return StartingGang(members, start, active, founders, is_complete)
 
 
@@ -137,14 +130,15 @@ def _find_start(state: State, uid: str) -> GangStart | None:
 
 
 def _is_reachable(state: State, cluster: str) -> bool:
+    """Return whether a cluster is neither lost nor removed."""
     member = state.membership.members.get(cluster)
     return member is not None and not (member.lost or member.removed)
 
 
-def _cancel_evictions(gang: StartingGang) -> list[PlacementWithdrawn]:
-    """Cancel the pending evictions of a gang that has started completely in the meantime."""
+def cancel_evictions(active: Sequence[Placement]) -> list[PlacementWithdrawn]:
+    """Cancel the evictions that are still due, because their group can stay where it is."""
     kept = GangFailure(problem="its gang has started after all")
-    return [_withdraw(each, kept) for each in gang.active if each.is_due_for_eviction]
+    return [withdraw_member(each, kept) for each in active if each.is_due_for_eviction]
 
 
 def _end_incomplete_start(gang: StartingGang) -> list[PlacementWithdrawn]:
@@ -154,7 +148,7 @@ def _end_incomplete_start(gang: StartingGang) -> list[PlacementWithdrawn]:
     failed = (each for each in gang.founders if each.ended_without_running)
     culprit = next((each for each in failed if each.gang_failure is None), None)
     failure = GangFailure(problem=_describe(culprit) if culprit else "its gang has lost a pod")
-    return [_withdraw(each, failure) for each in gang.active if each.intent is WANTED]
+    return [withdraw_member(each, failure) for each in gang.active if each.intent is WANTED]
 
 
 def _end_partial_start(
@@ -180,13 +174,13 @@ def _end_partial_start(
             return []
     # An eviction makes room for a stuck member, which would then start alone. The evictions must
     # therefore wait until the members that can still be withdrawn have left.
-    unstarted = [each for each in gang.active if not (each.started or each.is_bound_locally)]
+    unstarted = [each for each in gang.active if not each.is_immovable]
     if unstarted:
         failure = GangFailure(problem=_describe(overdue))
-        return [_withdraw(each, failure) for each in unstarted if each.intent is WANTED]
+        return [withdraw_member(each, failure) for each in unstarted if each.intent is WANTED]
     failure = GangFailure(problem=_describe(overdue), evicts=True)
     staying = (each for each in gang.active if each.intent < WITHDRAWN)
-    return [_withdraw(each, failure) for each in staying if not each.is_due_for_eviction]
+    return [withdraw_member(each, failure) for each in staying if not each.is_due_for_eviction]
 
 
 def _find_overdue(
@@ -244,6 +238,7 @@ def _describe(culprit: Placement) -> str:
     return f"pod {culprit.name} of its gang cannot start: {problem}"[:_MAX_PROBLEM_LENGTH]
 
 
-def _withdraw(placement: Placement, failure: GangFailure) -> PlacementWithdrawn:
+def withdraw_member(placement: Placement, failure: GangFailure) -> PlacementWithdrawn:
+    """Build the decision to withdraw or evict a pod together with its group."""
     event = build_withdrawal(placement, TerminationCause.CANNOT_START, unstarted_only=True)
     return msgspec.structs.replace(event, gang_failure=failure)

@@ -33,9 +33,8 @@ from mcs.decisions.groups.gang_placement import (
     count_needed_members,
     place_gang,
 )
-from mcs.events.decisions import Fits, GroupIncomplete, GroupTooLarge, PodPlaced
-from mcs.events.groups import GangStart
-from mcs.events.observations import End, Phase
+from mcs.events.decisions import Excluded, Fits, GroupIncomplete, GroupTooLarge, PodPlaced
+from mcs.events.groups import GangStart, GroupState
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster, WaitingReasons
 from mcs.projections.groups import GroupKey, GroupMembers
 from mcs.projections.placement import Placement
@@ -58,14 +57,14 @@ class GangOutcome(NamedTuple):
         starts: Whether the gang starts with `places`, because none of its members runs.
         is_gathering: Whether an inferred group waits for further members to be created. No reason
             for waiting is recorded in that time.
-        awaited_cluster: A busy cluster that is large enough for an inferred group, if the source is
-            too small.
         unplaced: The class of each member that needs a node, if the members did not fit together.
         unsuitable: The clusters to which the `unplaced` members must not go, because the expected
             members of an inferred group could not follow them.
         conflicts: The `Group.conflict` and the node of each placed member, if some are `unplaced`.
-        is_provisional: Whether `group_cluster` can still change, because it was chosen only for its
-            current free capacity.
+        is_provisional: Whether any change of the capacity can alter this result, for example
+            because `group_cluster` was chosen only for its current free capacity.
+        source_verdict: The verdict that keeps the members of an inferred group out of a source that
+            is too small for the whole group.
     """
 
     places: dict[str, NodeChoice] = {}
@@ -74,11 +73,11 @@ class GangOutcome(NamedTuple):
     group_cluster: str = ""
     starts: bool = False
     is_gathering: bool = False
-    awaited_cluster: str = ""
     unplaced: tuple[EquivalenceClass, ...] = ()
     unsuitable: Collection[str] = ()
     conflicts: Sequence[tuple[str, NodeChoice]] = ()
     is_provisional: bool = False
+    source_verdict: Excluded | None = None
 
     def to_follower_outcome(self, members: GroupMembers) -> GangOutcome:
         """Return the result for the waiting members that are not among `places`."""
@@ -89,39 +88,114 @@ class GangOutcome(NamedTuple):
 def place_group(
     state: State, evaluator: Evaluator, preemption: PreemptionPlanner, gang: GroupKey
 ) -> GangOutcome:
-    """Evaluate a pod group, and book nodes for its members if it fits.
-
-    Clusters in which the group has not failed come first. Among those, free capacity is tried
-    first, then preemption, and then scaling up.
-    """
-    members, queue = state.backlog.queue.groups[gang], state.backlog.queue
-    waiting, active = [uid for *_, uid in members.waiting], list_active_placements(state, members)
-    placed = _count_placed_members(state, members, active)
+    """Evaluate a pod group, and book nodes for its members if it fits."""
+    members, recovery = state.backlog.queue.groups[gang], state.groups.get_recovery(gang)
+    waiting, active = (
+        [uid for *_, uid in members.waiting],
+        members.list_active_placements(state.ledger),
+    )
+    if recovery is not None and recovery.state is GroupState.MOVING and active:
+        return GangOutcome(group_cluster=recovery.target)
+    placed = count_placed_members(state, gang, active)
     count = count_needed_members(members.size, placed=placed, waiting=len(waiting))
+    if count is None and recovery is not None and recovery.is_overdue and _has_shrunk(members):
+        count = len(waiting)
     if count is None or (has_lost_member_before_start(active) and not members.may_span_clusters):
         return GangOutcome(waiting_for=WaitingReasons({}, GroupIncomplete(size=members.size)))
     group_cluster = "" if members.may_span_clusters else _find_group_cluster(state, members, active)
-    is_current = state.features.group_runs
-    if count == 0 or (count == 1 and is_current):
+    if count == 0 or (count == 1 and state.features.group_runs):
         return GangOutcome(group_cluster=group_cluster)
-    classes = [pods for uid in waiting[:count] if (pods := queue.get_equivalence_class(uid))]
-    taken = [
-        (members.declared[each.uid].conflict, NodeChoice(each.target, each.seen.node or each.node))
-        for each in active
-        if each.seen is not None
-    ]
-    grows = may_scale_up(state, state.backlog.proxies[waiting[0]])
+    outcome = book_together(evaluator, preemption, waiting[:count], active, group_cluster)
+    if outcome.fits or not (successors := _replace_outdated(members, waiting)):
+        return outcome
+    # A controller replaces the outdated members only after the updated members have started.
+    updated = book_together(evaluator, preemption, successors[:count], active, group_cluster)
+    return updated if updated.fits else updated._replace(is_provisional=True)
+
+
+def place_during_restart(
+    state: State, evaluator: Evaluator, preemption: PreemptionPlanner, key: GroupKey
+) -> GangOutcome | None:
+    """Evaluate a group whose old members are still being evicted, or return None for any other.
+
+    The waiting members must not take the capacity that the evictions free. If the evictions are
+    denied, the waiting members may complete the group in its old cluster instead.
+    """
+    record, members = state.groups.recovering.get(key), state.backlog.queue.groups[key]
+    if record is None or record.recovery.state is not GroupState.RESTARTING:
+        return None
+    active, waiting = (
+        members.list_active_placements(state.ledger),
+        [uid for *_, uid in members.waiting],
+    )
+    if not any(map(record.must_leave, active)):
+        return None
+    cluster = _find_group_cluster(state, members, active)
+    if record.recovery.obstacle is None or len(active) + len(waiting) < record.size:
+        return GangOutcome(fits=False, group_cluster=cluster)
+    return book_together(evaluator, preemption, waiting, active, cluster)
+
+
+def book_together(
+    evaluator: Evaluator,
+    preemption: PreemptionPlanner,
+    uids: Sequence[str],
+    active: Sequence[Placement],
+    group_cluster: str,
+) -> GangOutcome:
+    """Book nodes for all of the waiting members in `uids`, or for none of them.
+
+    Clusters in which the group has not failed come first. Among those, free capacity is tried
+    first, then preemption, and then scaling up. A repeated UID stands for a future pod of the same
+    kind, which must fit too, but keeps no booking.
+    """
+    state, queue = evaluator.state, evaluator.state.backlog.queue
+    first = state.backlog.proxies[uids[0]]
+    members, grows = queue.groups[first.group_key], may_scale_up(state, first)
+    classes = [pods for uid in uids if (pods := queue.get_equivalence_class(uid))]
+    taken = list_taken_nodes(members, active)
     for excluded in list_clusters_to_skip(evaluator, classes, group_cluster):
         for capacity in list_capacities(evaluator, preemption, classes[0], taken, grows=grows):
             spread = members.may_span_clusters
             places = book_members(evaluator, classes, excluded, capacity, spread=spread)
-            if places is not None:
-                chosen = [NodeChoice(place.cluster, place.node) for place in places]
-                booked = dict(zip(waiting[:count], chosen, strict=True))
-                return GangOutcome(places=booked, starts=is_current and not active)
+            if places is None:
+                continue
+            booked: dict[str, NodeChoice] = {}
+            for uid, pods, place in zip(uids, classes, places, strict=True):
+                if uid in booked:
+                    capacity.cancel_booking(pods, place.cluster, place.node)
+                else:
+                    booked[uid] = NodeChoice(place.cluster, place.node)
+            return GangOutcome(places=booked, starts=state.features.group_runs and not active)
     return GangOutcome(
         fits=False, group_cluster=group_cluster, unplaced=tuple(classes), conflicts=taken
     )
+
+
+def list_taken_nodes(
+    members: GroupMembers, active: Sequence[Placement]
+) -> list[tuple[str, NodeChoice]]:
+    """Return the `Group.conflict` and the node of each placed member."""
+    return [
+        (members.declared[each.uid].conflict, NodeChoice(each.target, each.seen.node or each.node))
+        for each in active
+        if each.seen is not None
+    ]
+
+
+def _has_shrunk(members: GroupMembers) -> bool:
+    """Return whether the controllers of a running gang have no further pods on their way."""
+    has_gated_member = len(members.waiting) + len(members.served) < len(members.declared)
+    return members.is_partly_placed and "" not in members.owners and not has_gated_member
+
+
+def _replace_outdated(members: GroupMembers, waiting: Sequence[str]) -> list[str]:
+    """Return `waiting` with an updated member in place of each outdated one, or [] if none is."""
+    outdated, declared = members.find_outdated(), members.declared
+    updated = [uid for uid in waiting if uid not in outdated]
+    successors = {declared[uid].workload: uid for uid in updated}
+    rest = [successors.get(declared[uid].workload, uid) for uid in waiting if uid in outdated]
+    return [] if outdated.issuperset(rest) else updated + rest
 
 
 def list_clusters_to_skip(
@@ -272,7 +346,7 @@ def mark_gang_start(state: State, outcome: GangOutcome, events: list[PodPlaced])
 
 def has_lost_member_before_start(active: Sequence[Placement]) -> bool:
     """Return whether a gang has lost one of its first members, and can still be withdrawn."""
-    if any(each.started or each.is_bound_locally for each in active):
+    if any(each.is_immovable for each in active):
         return False
     starts = Counter(each.gang for each in active if each.gang is not None)
     return any(count < start.size for start, count in starts.items())
@@ -308,31 +382,27 @@ def mark_group_too_large(reasons: VerdictsByCluster) -> VerdictsByCluster:
     return {name: GroupTooLarge() if why == Fits() else why for name, why in reasons.items()}
 
 
-def list_active_placements(state: State, members: GroupMembers) -> list[Placement]:
-    """Return the placements of the members that run or are about to run, sorted by UID."""
-    uids = sorted(members.served.keys() - members.ended)
-    placements = (state.ledger.get_live_placement(uid) for uid in uids)
-    return [each for each in placements if each is not None and not each.deleting]
-
-
-def _count_placed_members(state: State, members: GroupMembers, active: Sequence[Placement]) -> int:
+def count_placed_members(state: State, gang: GroupKey, active: Sequence[Placement]) -> int:
     """Return the number of members that count toward the size of their group.
 
     A member that has succeeded counts, because nothing replaces it. A member that has failed counts
     only while other members run, so that the replacements of a whole gang start together.
     """
+    members = state.backlog.queue.groups[gang]
     if not state.features.group_runs:
         return len(members.served)
     running = sum(each.should_delegate_run for each in active)
-    ended = (state.ledger.get_latest_placement(uid) for uid in members.ended)
-    return running + sum(
-        each is None or _has_succeeded(each) or (running > 0 and not each.deleting)
-        for each in ended
-    )
+    ended = filter(None, map(state.ledger.get_latest_placement, members.ended))
+    failed = sum(not (each.has_succeeded or each.deleting) for each in ended) if running else 0
+    return running + failed + count_succeeded_members(state, gang)
 
 
-def _has_succeeded(placement: Placement) -> bool:
-    return placement.phase is Phase.SUCCEEDED or placement.end is End.SUCCEEDED
+def count_succeeded_members(state: State, gang: GroupKey) -> int:
+    """Return how many members have succeeded, including those that were deleted afterwards."""
+    members = state.backlog.queue.groups[gang]
+    ended = map(state.ledger.get_latest_placement, members.ended)
+    recorded = sum(state.groups.count_successes(gang[:3], owner) for owner in members.owners)
+    return max(recorded, sum(each is None or each.has_succeeded for each in ended))
 
 
 def _find_group_cluster(state: State, members: GroupMembers, active: Sequence[Placement]) -> str:

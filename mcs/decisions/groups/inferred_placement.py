@@ -1,7 +1,7 @@
 """Keeps the pods of an inferred group in one cluster, without ever preventing them from starting.
 
 No user has asked for such a group, so its pods must not be worse off than plain pods. Unlike a
-gang, the group never waits for a number of members, and a member that has started is never evicted.
+gang, the group never waits for a number of members.
 
     situation                                         decision
     ------------------------------------------------  ------------------------------------------
@@ -27,30 +27,30 @@ import msgspec
 import numpy as np
 
 from mcs.decisions.capacity.node_chooser import NodeChoice
-from mcs.decisions.capacity.node_fit import count_replicas, fits_empty_node
 from mcs.decisions.capacity.scale_up import may_scale_up
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
 from mcs.decisions.evaluation.small_clusters import TOO_SMALL
+from mcs.decisions.groups.cluster_sizes import count_when_empty, list_large_clusters
 from mcs.decisions.groups.gang_capacity import FreeGangCapacity
 from mcs.decisions.groups.gang_scheduling import (
     GangOutcome,
     book_members,
+    book_together,
     has_lost_member_before_start,
-    list_active_placements,
     list_capacities,
     list_clusters_to_skip,
     pin_to_group_cluster,
 )
+from mcs.decisions.groups.group_states import can_replace_all
 from mcs.events.constraints import Constraints, Toleration
 from mcs.events.decisions import Excluded, Exclusion, Insufficient
+from mcs.events.groups import GroupState
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
 from mcs.projections.groups import GroupMembers
 from mcs.projections.placement import WANTED, Placement
-from mcs.projections.prospective_nodes import build_prospective_node
 from mcs.projections.proxy import WAITING, Proxy
 from mcs.projections.state import State
-from mcs.projections.tenancy import get_source_rule
 
 MAX_ABSENT_MEMBERS: Final = 256
 """The maximum number of not yet created members to plan for, which bounds the work of a cycle."""
@@ -64,7 +64,7 @@ def place_inferred_group(
     state: State, evaluator: Evaluator, preemption: PreemptionPlanner, members: GroupMembers
 ) -> GangOutcome:
     """Evaluate an inferred group. If it has no cluster yet, try to book nodes for its members."""
-    active = list_active_placements(state, members)
+    active = members.list_active_placements(state.ledger)
     if cluster := find_inferred_cluster(state, members, active):
         return GangOutcome(group_cluster=cluster, fits=not _is_leaving_cluster(active))
     if members.is_gathering:
@@ -75,6 +75,12 @@ def place_inferred_group(
     proxies = [proxy for proxy in proxies if not proxy.missing]
     waiting = [state.backlog.queue.compute_equivalence_class(proxy) for proxy in proxies]
     expected = _list_expected_members(state, members, waiting[0]) if waiting else []
+    recovery = state.groups.get_recovery(proxies[0].group_key) if proxies else None
+    if recovery is not None and recovery.target:
+        # That cluster was chosen for the whole group, and some replacements may not exist yet.
+        uids = [proxy.uid for proxy in proxies]
+        if (outcome := book_together(evaluator, preemption, uids, (), recovery.target)).fits:
+            return outcome
     if not waiting or (len(waiting) == 1 and not expected):
         return GangOutcome()
     # If the source's autoscaler is already adding a node, no other cluster may add one.
@@ -82,16 +88,45 @@ def place_inferred_group(
     if nodes := _book_nodes(state, evaluator, preemption, waiting, expected, grows=grows):
         places = {proxy.uid: node for proxy, node in zip(proxies, nodes, strict=True)}
         return GangOutcome(places=places, starts=len(places) > 1)
-    large_enough = _list_large_clusters(state, evaluator, Counter((*waiting, *expected)))
+    large_enough = list_large_clusters(state, evaluator, Counter((*waiting, *expected)))
     if not large_enough and not all(proxy.may_wait_locally for proxy in proxies):
         cluster = _choose_cluster_for_most_members(evaluator, Counter(waiting))
         return GangOutcome(group_cluster=cluster, is_provisional=bool(cluster))
-    is_source_too_small = large_enough and proxies[0].source not in large_enough
-    awaited = large_enough[0] if is_source_too_small else ""
+    verdict = _exclude_small_source(evaluator, members, waiting, large_enough)
     unsuitable = _list_unsuitable_clusters(state, evaluator, waiting, expected)
     return GangOutcome(
-        fits=False, awaited_cluster=awaited, unplaced=tuple(waiting), unsuitable=unsuitable
+        fits=False, source_verdict=verdict, unplaced=tuple(waiting), unsuitable=unsuitable
     )
+
+
+def _exclude_small_source(
+    evaluator: Evaluator,
+    members: GroupMembers,
+    waiting: Sequence[EquivalenceClass],
+    large_enough: Sequence[str],
+) -> Excluded | None:
+    """Return the verdict that keeps members from tying their group to a source that is too small.
+
+    The verdict does not apply to the members that fit on no node of the source. If the source finds
+    a node for one of those members after all, the rest of the group follows that member.
+    """
+    state, source = evaluator.state, waiting[0].key.source
+    if source in large_enough or source not in evaluator.clusters:
+        return None
+    recovers = state.features.group_recovery
+    lacks_nodes = recovers and not all(
+        count_when_empty(state, evaluator, pods, source) for pods in dict.fromkeys(waiting)
+    )
+    if large_enough:
+        return Excluded(
+            reason=Exclusion.GROUP_ELSEWHERE, detail=large_enough[0], is_firm=lacks_nodes
+        )
+    # A group that states its size is useless in part. Its partial start is harmless only if mcs can
+    # restart the group later.
+    needs_all = any(each.expected and not each.elastic for each in members.declared.values())
+    if lacks_nodes or (recovers and needs_all and not can_replace_all(members)):
+        return Excluded(reason=Exclusion.GROUP_ELSEWHERE)
+    return None
 
 
 def find_inferred_cluster(state: State, members: GroupMembers, active: Sequence[Placement]) -> str:
@@ -112,8 +147,7 @@ def find_inferred_cluster(state: State, members: GroupMembers, active: Sequence[
             return parent.target
     # If the group is split, follow the oldest member that cannot move, which is usually the leader.
     candidates = [
-        (not (each.started or each.is_bound_locally), proxies[each.uid].created, each.target)
-        for each in active
+        (not each.is_immovable, proxies[each.uid].created, each.target) for each in active
     ]
     unrecorded = (proxies[uid] for uid in members.declared if proxies[uid].local_node)
     candidates += [(False, e.created, e.source) for e in unrecorded if e.phase is WAITING]
@@ -152,7 +186,7 @@ def refine_member_verdicts(
         outcome: The result of evaluating the group.
     """
     refined, source, cluster = dict(verdicts), pods.key.source, outcome.group_cluster
-    if isinstance(refined.get(cluster), Insufficient) and not _count_when_empty(
+    if isinstance(refined.get(cluster), Insufficient) and not count_when_empty(
         state, evaluator, pods, cluster
     ):
         refined[cluster] = TOO_SMALL
@@ -163,17 +197,31 @@ def refine_member_verdicts(
         # Report why the source itself is excluded, for example because it is cordoned. Otherwise,
         # the verdict would only say that the pod is pinned to its group's cluster.
         refined[source] = own
-    elif outcome.awaited_cluster and _count_when_empty(state, evaluator, pods, source):
+    elif awaited := _find_awaited_restart(state, pods, cluster):
+        refined[source] = Excluded(reason=Exclusion.GROUP_ELSEWHERE, detail=awaited, is_firm=True)
+    elif outcome.source_verdict and count_when_empty(state, evaluator, pods, source):
         # If this member started in its source, the whole group would have to follow, and the source
         # is too small for the group. A member that fits on no node of the source skips this branch,
         # so that it can still trigger a scale-up in the source.
-        refined[source] = Excluded(reason=Exclusion.GROUP_ELSEWHERE, detail=outcome.awaited_cluster)
+        refined[source] = outcome.source_verdict
     return refined
+
+
+def _find_awaited_restart(state: State, pods: EquivalenceClass, group_cluster: str) -> str:
+    """Return the cluster for which a member must wait because its group may restart, or ""."""
+    key = state.backlog.proxies[pods.orders[0][2]].group_key
+    recovery = state.groups.get_recovery(key)
+    if recovery is None or not group_cluster or recovery.obstacle or recovery.is_overdue:
+        return ""
+    if recovery.state is GroupState.RESTARTING:
+        return recovery.target
+    is_remote = group_cluster != pods.key.source
+    return group_cluster if is_remote and can_replace_all(state.backlog.queue.groups[key]) else ""
 
 
 def _is_leaving_cluster(active: Sequence[Placement]) -> bool:
     """Return whether a group is being withdrawn before its start, so that no member may join it."""
-    if any(each.started or each.is_bound_locally for each in active):
+    if any(each.is_immovable for each in active):
         return False
     return has_lost_member_before_start(active) or any(each.intent is not WANTED for each in active)
 
@@ -236,56 +284,9 @@ def _list_unsuitable_clusters(
     The result is empty if that is true of every cluster, or if no further members are expected.
     """
     one_of_each = dict.fromkeys((*waiting, *expected), 1)
-    if expected and (suitable := _list_large_clusters(state, evaluator, one_of_each)):
+    if expected and (suitable := list_large_clusters(state, evaluator, one_of_each)):
         return set(evaluator.clusters) - set(suitable)
     return ()
-
-
-def _list_large_clusters(
-    state: State, evaluator: Evaluator, counts: Mapping[EquivalenceClass, int]
-) -> list[str]:
-    """Return the allowed clusters that would fit the pods in `counts` if nothing else ran there.
-
-    The nodes are counted for each class on its own, so the result can include a cluster that is too
-    small for all classes together.
-    """
-    source, resolve = next(iter(counts)).key.source, evaluator.adapt
-    names = [
-        name
-        for name in evaluator.clusters
-        if evaluator.limits.could_fit(
-            source, name, [(resolve(pods, name).requests, count) for pods, count in counts.items()]
-        )
-    ]
-    for pods, count in counts.items():
-        allowed = set(evaluator.list_allowed_clusters(evaluator.get_widest_stage(pods)))
-        names = [
-            name
-            for name in names
-            if name in allowed and _count_when_empty(state, evaluator, pods, name) >= count
-        ]
-    return names
-
-
-def _count_when_empty(
-    state: State, evaluator: Evaluator, pods: EquivalenceClass, cluster: str
-) -> int:
-    """Return how many identical pods would fit in a cluster if it were empty and scaled up."""
-    pods = evaluator.adapt(pods, cluster)
-    count = evaluator.scores.count_when_empty(evaluator.get_shape(pods), cluster)
-    if not state.inventory.prospects.pools:
-        return count
-    rule = get_source_rule(state, cluster, pods.key.source)
-    for pool in state.inventory.prospects.pools.values():
-        if pool.cluster != cluster or not rule.allows_scale_up(pool.seen.name):
-            continue
-        node = build_prospective_node(cluster, pool.seen, "")
-        if fits_empty_node(pods.requests, pods.constraints, node):
-            # A pool without a node limit is reported as one large node that has all the capacity
-            # that the pool can add.
-            new_nodes = max(pool.seen.limit - pool.seen.nodes, 0) if pool.seen.limit else 1
-            count += new_nodes * count_replicas(pods.requests, node, {})[0]
-    return count
 
 
 def _choose_cluster_for_most_members(

@@ -82,7 +82,10 @@ class DeferralWriter:
         uids = [uid for uid in stale if uid not in self._placed]
         if pods.id and not uids and backlog.class_reasons.by_class[pods.id] != reasons:
             uids = [refusal.proxy.uid]
-        events = (build_pod_deferred(backlog.proxies[uid], reasons, pods.id) for uid in uids)
+        recovery = self._state.groups.get_recovery(refusal.proxy.group_key)
+        events = (
+            build_pod_deferred(backlog.proxies[uid], reasons, pods.id, recovery) for uid in uids
+        )
         return all(map(self._budget.try_add_decision, events))
 
     def _compute_verdicts(self, refusal: Refusal) -> VerdictsByCluster:

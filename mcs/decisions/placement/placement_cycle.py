@@ -29,6 +29,7 @@ from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
 from mcs.decisions.evaluation.reserved import get_reservation_time_s
 from mcs.decisions.groups.gang_scheduling import pin_to_group_cluster
+from mcs.decisions.groups.group_lifecycle import GroupLifecycle
 from mcs.decisions.parking.refusal import Refusal
 from mcs.decisions.parking.wakeups import Wakeups
 from mcs.decisions.placement.deferrals import DeferralWriter
@@ -85,7 +86,14 @@ class PlacementCycle:
         self.evaluator.reserved.honor_reservations_ahead_of(None)
         # Relocation gets its own planner, whose results do not depend on the classes tried so far.
         preemption = self.create_preemption_planner(self.evaluator)
-        return relocate_stuck_pods(self._state, self.evaluator, preemption, self._budget)
+        groups = GroupLifecycle(self.evaluator, preemption)
+        return (
+            groups.run(self._budget, self.placed)
+            and relocate_stuck_pods(
+                self._state, self.evaluator, preemption, self._budget, groups.handled
+            )
+            and not groups.has_changed
+        )
 
     def place_and_reserve(self) -> bool:
         """Place the pods that fit and update the reservations. Return False if work is left."""

@@ -23,6 +23,7 @@ from mcs.decisions.groups.gang_scheduling import (
     GangOutcome,
     choose_source_without_node,
     mark_gang_start,
+    place_during_restart,
     place_group,
 )
 from mcs.decisions.groups.inferred_placement import pin_follower, place_inferred_group
@@ -174,6 +175,8 @@ class Placer:
     def evaluate_group(self, key: GroupKey) -> GangOutcome:
         """Evaluate a gang or an inferred group, and book nodes for its members if it fits."""
         members = self._state.backlog.queue.groups[key]
+        if outcome := place_during_restart(self._state, self._evaluator, self.preemption, key):
+            return outcome
         if members.is_inferred:
             return place_inferred_group(self._state, self._evaluator, self.preemption, members)
         return place_group(self._state, self._evaluator, self.preemption, key)

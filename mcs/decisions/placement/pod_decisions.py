@@ -9,6 +9,7 @@ import msgspec
 from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.constraints.consent import NO_ACCESS, SourceAccess
 from mcs.events.decisions import Excluded, PodDeferred, PodPlaced
+from mcs.events.groups import GroupRecovery
 from mcs.names import format_placement_id
 from mcs.projections.equivalence import VerdictsByCluster, WaitingReasons
 from mcs.projections.proxy import Proxy
@@ -47,7 +48,9 @@ def build_pod_placed(
     )
 
 
-def build_pod_deferred(proxy: Proxy, waiting: WaitingReasons, class_id: str = "") -> PodDeferred:
+def build_pod_deferred(
+    proxy: Proxy, waiting: WaitingReasons, class_id: str = "", recovery: GroupRecovery | None = None
+) -> PodDeferred:
     """Build the decision that a pod waits for the given reasons."""
     return PodDeferred(
         uid=proxy.uid,
@@ -57,6 +60,7 @@ def build_pod_deferred(proxy: Proxy, waiting: WaitingReasons, class_id: str = ""
         reasons=waiting.reasons,
         group=waiting.group,
         equivalence_class=class_id,
+        recovery=recovery,
     )
 
 

@@ -12,7 +12,7 @@ pod. A withdrawn local pod is not deleted, but becomes a waiting proxy again.
 - Each attempt in a cluster gets twice as much time as the previous attempt in that cluster, so a
   pod that is only slow to start eventually gets enough time.
 - A group that must share one cluster moves as a whole or not at all. For a gang of which some
-  members have already started, see `gang_recovery`.
+  members have already started, see `group_lifecycle`.
 - A pod that has no node can also move to a cluster where it preempts other pods, or that scales up.
 - A pod that waits for a new node gets more time, unless an autoscaler refuses to add the node.
 
@@ -21,7 +21,7 @@ Relocation runs after the waiting pods were placed, and uses the capacity that t
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from mcs.decisions.capacity.node_chooser import NodeChoice
@@ -30,15 +30,14 @@ from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
 from mcs.decisions.groups.gang_capacity import FreeGangCapacity, GroupCapacity
-from mcs.decisions.groups.gang_recovery import end_failed_gang_starts
 from mcs.decisions.groups.gang_scheduling import (
     book_in_other_cluster,
     choose_source_without_node,
-    list_active_placements,
 )
 from mcs.decisions.upkeep.withdrawals import build_withdrawal
 from mcs.events.decisions import PlacementWithdrawn, TerminationCause
 from mcs.names import format_virtual_node_name, is_virtual_node_name
+from mcs.projections.groups import GroupKey
 from mcs.projections.placement import Placement, PlacementDesiredState
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
@@ -54,13 +53,14 @@ The limit is low because the pod cannot start in its source while another cluste
 
 
 def relocate_stuck_pods(
-    state: State, evaluator: Evaluator, preemption: PreemptionPlanner, budget: CycleBudget
+    state: State,
+    evaluator: Evaluator,
+    preemption: PreemptionPlanner,
+    budget: CycleBudget,
+    withdrawn_gangs: Collection[GroupKey],
 ) -> bool:
     """Withdraw stuck delegates that may start elsewhere. Return False if the cycle is full."""
     proxies, queue = state.backlog.proxies, state.backlog.queue
-    withdrawn_gangs = end_failed_gang_starts(state, evaluator, budget)
-    if withdrawn_gangs is None:
-        return False
     done: set[str] = set()
     # The kinds of stuck pods for which this cycle found no capacity in another cluster. Further
     # pods of the same equivalence class in the same target are skipped without a new search.
@@ -252,9 +252,9 @@ def _list_moving_together(state: State, placement: Placement) -> list[Placement]
         return [placement]
     members = state.backlog.queue.groups[proxy.group_key]
     if state.features.group_runs:
-        placements = list_active_placements(state, members)
+        placements = members.list_active_placements(state.ledger)
     else:
         placements = list(
             filter(None, map(state.ledger.get_live_placement, sorted(members.declared)))
         )
-    return [] if any(each.started or each.is_bound_locally for each in placements) else placements
+    return [] if any(each.is_immovable for each in placements) else placements

@@ -83,12 +83,16 @@ def estimate_review_cost(state: State) -> int:
     return max(1, clusters + nodes // _NODES_PER_VERDICT)
 
 
-def get_review_window(state: State, longest_s: int = MAX_AMOUNT) -> ReviewWindow:
+def get_review_window(
+    state: State, longest_s: int = MAX_AMOUNT, count: int | None = None
+) -> ReviewWindow:
     """Return the time window that determines which waiting pods the next cycle reviews.
 
-    `longest_s` is an approximate limit on the time between two reviews of the same pod.
+    `longest_s` is an approximate limit on the time between two reviews of the same pod. `count` is
+    the number of reviews in each period, which by default is the number of waiting classes.
     """
-    period_s = len(state.backlog.queue.classes) * estimate_review_cost(state) // VERDICTS_PER_S
+    count = len(state.backlog.queue.classes) if count is None else count
+    period_s = count * estimate_review_cost(state) // VERDICTS_PER_S
     is_long = period_s >= _SHORT_QUEUE_S and state.features.whole_queue
     period_ms = _round_period(min(period_s, longest_s)) if is_long else 0
     step_ms = min(period_ms, _BATCH_MS) or 1

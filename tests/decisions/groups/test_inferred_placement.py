@@ -165,7 +165,9 @@ def test_a_small_member_does_not_tie_its_group_to_a_source_that_is_too_small():
     world.add("w1", requests=GPU)
 
     assert world.place_soon() == {}
-    assert world.reasons["head"]["c1"] == elsewhere("c2")
+    assert world.reasons["head"]["c1"] == Excluded(
+        reason=Exclusion.GROUP_ELSEWHERE, detail="c2", is_firm=True
+    )
     # The worker becomes visible to the source's autoscaler.
     assert world.reasons["w1"]["c1"] == Insufficient(resource="gpu", exceeds_nodes=True)
 

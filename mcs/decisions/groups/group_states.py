@@ -1,0 +1,142 @@
+"""The states of a pod group, and the transitions between them.
+
+The first states of a group follow from the placements of its members. Once a group runs only in
+part, each transition is a `GroupChanged` decision, which `group_lifecycle` writes.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+from functools import cached_property
+from typing import Final
+
+from mcs.decisions.groups.gang_scheduling import (
+    count_placed_members,
+    count_succeeded_members,
+)
+from mcs.events.groups import GroupState
+from mcs.projections.groups import GroupKey, GroupMembers
+from mcs.projections.placement import Placement
+from mcs.projections.proxy import Proxy
+from mcs.projections.state import State
+
+GATHERING, WAITING, STARTING, RUNNING, DEGRADED, BLOCKED, RESTARTING, MOVING, FINISHED = GroupState
+
+START_TRANSITIONS: Final = {
+    (GATHERING, WAITING): "a gang has enough pods, or 2 to 10 seconds pass for an inferred group",
+    (WAITING, STARTING): "a cluster has room for the group, or the source binds a member",
+    (STARTING, WAITING): "a member is rejected, or is stuck for `--stuck-after`",
+    (STARTING, RUNNING): "all members have started",
+    (RUNNING, FINISHED): "all members have ended",
+}
+"""The transitions that the members cause, and the event or time limit for each."""
+
+TRANSITIONS: Final = {
+    (RUNNING, DEGRADED): "a member runs while another member waits or is stuck",
+    (DEGRADED, RUNNING): "no member waits or is stuck anymore",
+    (DEGRADED, DEGRADED): "`--restart-after` has passed, and no cluster fits the group",
+    (DEGRADED, RESTARTING): "`--restart-after` has passed, and another cluster fits the group",
+    (DEGRADED, MOVING): "the same, for a declared group of Deployments or StatefulSets",
+    (DEGRADED, BLOCKED): "the same, but mcs must not evict the running members",
+    (BLOCKED, RUNNING): "a person runs the command that the pod names, or the member finds room",
+    (BLOCKED, DEGRADED): "the obstacle or the other cluster has changed",
+    (RESTARTING, RUNNING): "the replacements are placed, or `--grow-within` has passed",
+    (RESTARTING, RESTARTING): "evictions are denied for `--restart-after`, or succeed again",
+    (MOVING, RUNNING): "no member is left in the old cluster",
+    (MOVING, MOVING): "evictions are denied for `--restart-after`, or succeed again",
+    (MOVING, DEGRADED): "a member cannot start in the new cluster for `--restart-after`",
+}
+"""The `GroupChanged` decisions, and the event or time limit for each.
+
+`RUNNING` stands for a decision without a `recovery`. The group's state then follows from its
+members again, so a group that has lost all of its running members starts over.
+"""
+
+
+class GroupView:
+    """The members of one run of a group, sorted by their progress.
+
+    Attributes:
+        record: The last decision about the run, if the run is recovering.
+        active: The placements of the members that run or are about to run.
+    """
+
+    def __init__(self, state: State, key: GroupKey) -> None:
+        self.state = state
+        self.key = key
+        self.members = state.backlog.queue.groups.get(key) or GroupMembers()
+        self.record = state.groups.recovering.get(key)
+        self.active = self.members.list_active_placements(state.ledger)
+
+    @cached_property
+    def waiting(self) -> list[Proxy]:
+        """The members that wait for a placement, in queue order."""
+        return [self.state.backlog.proxies[uid] for *_, uid in self.members.waiting]
+
+    @cached_property
+    def stuck(self) -> list[Placement]:
+        """The placements that cannot start, or that repeat a failed attempt."""
+        policy = self.state.policy
+        before_ms = self.state.elapsed_ms - min(policy.stuck_after_s, policy.restart_after_s) * 1000
+        # A new attempt does not end a recovery, or a pod that keeps failing would reset its timer.
+        return [
+            each
+            for each in self.active
+            if (each.is_delegate_stuck and each.since_ms < before_ms)
+            or (self.record is not None and each.attempt > 1 and not each.started)
+        ]
+
+    @cached_property
+    def leaving(self) -> list[Placement]:
+        """The placements that the current restart or move still has to end."""
+        return list(filter(self.record.must_leave, self.active)) if self.record else []
+
+    @property
+    def runs_in_part(self) -> bool:
+        """Whether a member ties the group to a cluster while another member cannot start."""
+        return bool(self.waiting or self.stuck) and any(
+            each.started or (each.is_bound_locally and self.waiting) for each in self.active
+        )
+
+    @property
+    def needed_count(self) -> int:
+        """The number of members that must run at the same time."""
+        return self.members.size - count_succeeded_members(self.state, self.key)
+
+    @property
+    def is_below_size(self) -> bool:
+        """Whether a gang has too few running members to make progress."""
+        return sum(each.started for each in self.active) < self.needed_count
+
+
+def classify_group(group: GroupView) -> GroupState:
+    """Return the state of a group."""
+    members = group.members
+    if group.record is not None:
+        return group.record.recovery.state
+    if group.active:
+        has_started = all(each.started for each in group.active) and not group.waiting
+        return RUNNING if has_started else STARTING
+    if len(members.ended) == len(members.declared):
+        return FINISHED
+    if members.is_inferred:
+        return GATHERING if members.is_gathering else WAITING
+    present = len(members.waiting) + count_placed_members(group.state, group.key, ())
+    return GATHERING if present < members.size else WAITING
+
+
+def find_irreplaceable(members: GroupMembers, uids: Collection[str]) -> str:
+    """Return a member whose controller might not replace it if all `uids` were evicted, or ""."""
+    retries: dict[str, int] = {}
+    for uid, group in members.declared.items():
+        if uid not in members.ended:
+            retries[group.workload] = min(retries.get(group.workload, group.retries), group.retries)
+    workloads = {uid: members.declared[uid].workload for uid in uids}
+    evictions = Counter(workloads.values())
+    return next((uid for uid, name in workloads.items() if evictions[name] > retries[name]), "")
+
+
+def can_replace_all(members: GroupMembers) -> bool:
+    """Return whether controllers would replace all unfinished members after their eviction."""
+    return not find_irreplaceable(members, members.declared.keys() - members.ended)

@@ -1,0 +1,189 @@
+"""Chooses the cluster in which a degraded group restarts, and checks that it may restart."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+from typing import Final
+
+import msgspec
+
+from mcs.decisions.capacity.node_chooser import NodeChoice
+from mcs.decisions.evaluation.evaluator import Evaluator
+from mcs.decisions.evaluation.preemption import PreemptionPlanner
+from mcs.decisions.groups.cluster_sizes import list_large_clusters
+from mcs.decisions.groups.gang_scheduling import (
+    book_members,
+    list_capacities,
+    list_clusters_to_skip,
+    list_taken_nodes,
+)
+from mcs.decisions.groups.group_states import (
+    BLOCKED,
+    MOVING,
+    RESTARTING,
+    GroupView,
+    find_irreplaceable,
+)
+from mcs.events.groups import GroupObstacle, GroupRecovery
+from mcs.projections.equivalence import EquivalenceClass
+from mcs.projections.group_records import EVICTING_STATES
+from mcs.projections.group_runs import REPLICA_CONTROLLERS
+from mcs.projections.placement import Placement
+
+MAX_NAMED_PODS: Final = 8
+"""The most pods that a decision names, so that the command fits into a pod's condition."""
+
+
+class RestartPlanner:
+    """The search for restarts during one cycle, which uses the capacity that waiting pods left."""
+
+    def __init__(self, evaluator: Evaluator, preemption: PreemptionPlanner) -> None:
+        self._evaluator = evaluator
+        self._preemption = preemption
+        self._state = evaluator.state
+        self._has_booked_earlier_restarts = False
+
+    def plan(self, group: GroupView, *, may_queue: bool) -> GroupRecovery | None:
+        """Return how a degraded group gets to a cluster that fits it, or None if there is none.
+
+        If `may_queue` is true, a group whose cluster has become too small also restarts for a busy
+        cluster. The group then frees its nodes, and waits as a whole like a new group.
+        """
+        is_replicated = not group.members.is_inferred and all(
+            each.owner_kind in REPLICA_CONTROLLERS for each in group.members.declared.values()
+        )
+        is_complete = len(group.active) + len(group.waiting) >= group.needed_count
+        # A gang that was scaled below its size first gets the chance to continue in its cluster.
+        has_tried = group.record is not None and group.record.recovery.is_overdue
+        if group.members.may_span_clusters or not (is_complete or (is_replicated and has_tried)):
+            return None
+        self._book_earlier_restarts()
+        first = group.waiting[0].uid if group.waiting else group.stuck[0].uid
+        self._evaluator.reserved.honor_reservations_ahead_of(self._state.backlog.proxies[first])
+        target = self._find_free_cluster(group)
+        moves = is_replicated and bool(target)
+        if not target and may_queue and is_complete and not self._is_working(group):
+            target = self._find_larger_cluster(group)
+        if not target:
+            return None
+        evicted = [each for each in group.active if each.is_immovable and each.target != target]
+        recovery = GroupRecovery(state=BLOCKED, target=target)
+        if not moves and evicted and self._is_working(group):
+            return add_obstacle(recovery, GroupObstacle.STILL_WORKING, group, evicted)
+        if blocked := check_replacements(recovery, group, evicted):
+            return blocked
+        self._book(group, self._list_arriving(group, target), target, keep=True)
+        return GroupRecovery(state=MOVING if moves else RESTARTING, target=target)
+
+    def _is_working(self, group: GroupView) -> bool:
+        """Return whether the running members make progress without the other members."""
+        if group.is_below_size:
+            return False
+        if any(each.elastic for each in group.members.declared.values()):
+            # A leader has nothing to lose if its workers could never join it.
+            is_alone = sum(each.started for each in group.active) == 1
+            return not (is_alone and self._find_larger_cluster(group))
+        return not group.members.is_inferred
+
+    def _find_free_cluster(self, group: GroupView) -> str:
+        """Return a cluster with room for all members that do not run there yet, or ""."""
+        used = {each.target for each in group.active}
+        # A group that is already split needs less room in each of its clusters.
+        candidates = sorted(used) if len(used) > 1 else []
+        if group.record is not None and group.record.recovery.target:
+            candidates.insert(0, group.record.recovery.target)
+        failing = {each.target for each in group.stuck}
+        for name in (each for each in candidates if each not in failing and used != {each}):
+            if self._book(group, self._list_arriving(group, name), name):
+                return name
+        return self._book(group, self._list_arriving(group, ""), "", excluded=used)
+
+    def _find_larger_cluster(self, group: GroupView) -> str:
+        """Return a cluster that is large enough for a group whose own cluster is not, or ""."""
+        counts = Counter(self._list_arriving(group, ""))
+        names = list_large_clusters(self._state, self._evaluator, counts)
+        is_needed = names and not any(each.target in names for each in group.active)
+        return names[0] if is_needed else ""
+
+    def _book_earlier_restarts(self) -> None:
+        """Book capacity for the restarts in progress, so that no other group plans on it."""
+        if self._has_booked_earlier_restarts:
+            return
+        self._has_booked_earlier_restarts = True
+        for key, record in sorted(self._state.groups.recovering.items()):
+            if record.recovery.state in EVICTING_STATES and record.recovery.obstacle is None:
+                group, target = GroupView(self._state, key), record.recovery.target
+                if classes := self._list_arriving(group, target):
+                    absent = record.size - len(group.active) - len(group.waiting)
+                    self._book(group, classes + classes[:1] * absent, target, keep=True)
+
+    def _list_arriving(self, group: GroupView, cluster: str) -> list[EquivalenceClass]:
+        """Return the class of each member, or of its replacement, that is not in `cluster` yet."""
+        backlog = self._state.backlog
+        classes = [backlog.queue.compute_equivalence_class(each) for each in group.waiting]
+        for placement in (each for each in group.active if each.target != cluster):
+            proxy = backlog.proxies[placement.uid]
+            if placement.is_immovable and not group.members.declared[proxy.uid].pinned:
+                # A proxy is pinned to the cluster of its virtual node, but its replacement is not.
+                proxy = msgspec.structs.replace(proxy, pinned_to="")
+            classes.append(backlog.queue.compute_equivalence_class(proxy))
+        shared = {pods.key: pods for pods in reversed(classes)}
+        return [shared[pods.key] for pods in classes]
+
+    def _book(
+        self,
+        group: GroupView,
+        classes: Sequence[EquivalenceClass],
+        cluster: str,
+        *,
+        excluded: Collection[str] = (),
+        keep: bool = False,
+    ) -> str:
+        """Return the cluster in which the pods fit together, or "". `cluster` limits the search."""
+        evaluator, backlog = self._evaluator, self._state.backlog
+        taken = list_taken_nodes(group.members, group.active)
+        # The members that leave must not count against their replacements in topology rules.
+        leaving = [
+            (
+                backlog.queue.compute_equivalence_class(proxy),
+                NodeChoice(each.target, (each.seen.node if each.seen else "") or each.node),
+            )
+            for each in group.active
+            if each.target != cluster and (proxy := backlog.proxies[each.uid]).constraints.topology
+        ]
+        with evaluator.ignore_placed(leaving):
+            for skipped in list_clusters_to_skip(evaluator, classes, cluster):
+                for capacity in list_capacities(
+                    evaluator, self._preemption, classes[0], taken, grows=True
+                ):
+                    if places := book_members(evaluator, classes, {*skipped, *excluded}, capacity):
+                        for pods, place in () if keep else zip(classes, places, strict=True):
+                            capacity.cancel_booking(pods, place.cluster, place.node)
+                        return places[0].cluster
+        return ""
+
+
+def check_replacements(
+    recovery: GroupRecovery, group: GroupView, evicted: Sequence[Placement]
+) -> GroupRecovery | None:
+    """Return `recovery` with an obstacle if an evicted pod might not be replaced, or else None."""
+    if not (uid := find_irreplaceable(group.members, [each.uid for each in evicted])):
+        return None
+    workload = group.members.declared[uid].workload
+    is_job = workload.startswith("job/")
+    obstacle = GroupObstacle.RETRY_LIMIT if is_job else GroupObstacle.NOT_REPLACED
+    return add_obstacle(recovery, obstacle, group, sorted(evicted, key=lambda e: e.uid != uid))
+
+
+def add_obstacle(
+    recovery: GroupRecovery, obstacle: GroupObstacle, group: GroupView, pods: Sequence[Placement]
+) -> GroupRecovery:
+    """Return `recovery` with the reason why `pods` stay, and with the first pod's workload."""
+    return msgspec.structs.replace(
+        recovery,
+        obstacle=obstacle,
+        pods=tuple(sorted(each.name for each in pods)[:MAX_NAMED_PODS]),
+        count=len(pods),
+        workload=group.members.declared[pods[0].uid].workload,
+    )

@@ -1,0 +1,316 @@
+"""A group that runs only in part restarts where it fits, or names what a person has to do."""
+
+import msgspec
+import pytest
+
+from mcs.events.decisions import (
+    Excluded,
+    Exclusion,
+    GroupChanged,
+    GroupIncomplete,
+    PlacementWithdrawn,
+    PodDeferred,
+)
+from mcs.events.groups import ALWAYS_REPLACED, GroupObstacle, GroupState
+from mcs.events.observations import DelegateGone, End, Phase, VirtualNodeObserved
+from mcs.lifecycle.reason_text import format_deferral
+from tests.decisions.gang_world import GangWorld, all_in
+from tests.log_builder import deleted, node, pod
+from tests.support.delegate_reports import send
+
+JOB = {"owner": "Job/a", "group": {"workload": "job/a", "retries": 6}}
+SET = {"workload": "statefulset/a", "retries": ALWAYS_REPLACED}
+REPLICAS = {"owner": "StatefulSet/a", "group": SET, "size": 1}
+INFERRED = {"size": 1, "may_stay": True, "group": {**JOB["group"], "inferred": True}}
+RAY = {**INFERRED, "group": {**SET, "inferred": True, "elastic": True}}
+READY = msgspec.Raw(b'{"conditions":[{"type":"Ready","status":"True"}]}')
+LATER = "2026-01-02T00:00:00Z"
+
+
+def delete(world, uids):
+    world.proxies("c1", *map(deleted, uids.split()))
+    send(world, uids, DelegateGone, end=End.DELETED)
+    world.remove(uids)
+
+
+def start(kind, **policy):
+    """Return a world in which four members fill c2."""
+    world = GangWorld(0, 4, 0, **policy)
+    world.create("a0 a1 a2 a3", **kind)
+    world.wait(5)
+    assert world.place() == all_in("c2", "a0 a1 a2 a3")
+    world.report("a0 a1 a2 a3")
+    return world
+
+
+def lose_node(kind, room=4, **policy):
+    """Return a world in which the replacement b3 has no room in c2."""
+    world = start(kind, **policy)
+    delete(world, "a3")
+    world.capacity("c2", node(cpu=600))
+    world.capacity("c3", node(cpu=200 * room))
+    world.create("b3", **kind)
+    assert world.place() == {}
+    return world
+
+
+def wait_for_evictions(world, seconds):
+    """Let time pass, and return the pods whose eviction is due."""
+    world.wait(seconds)
+    world.settle()
+    world.wait(3)
+    world.settle()
+    world.restore_snapshot()
+    return sorted(e.uid for e in world.state.ledger.placements.values() if e.is_due_for_eviction)
+
+
+def get_recovery(world):
+    return world.state.groups.get_recovery(("c1", "default", "train", 0))
+
+
+@pytest.mark.parametrize("kind", [JOB, INFERRED], ids=["gang", "inferred"])
+def test_a_group_that_loses_a_node_restarts_where_it_fits(kind):
+    world = lose_node(kind)
+    assert wait_for_evictions(world, 55) == []
+    assert wait_for_evictions(world, 5) == ["a0", "a1", "a2"]
+
+    delete(world, "a0")
+    assert world.place() == {}, "the freed node must stay unused"
+    delete(world, "a1 a2")
+    world.create("b0 b1 b2", **kind)
+    world.wait(10)
+
+    assert world.place() == all_in("c3", "b0 b1 b2 b3")
+    world.settle()
+    assert get_recovery(world) is None
+    assert world.replay().digest() == world.state.digest()
+
+
+def test_the_first_replacement_of_an_inferred_group_goes_where_all_of_them_fit():
+    world = lose_node(INFERRED, score="binpack")
+    wait_for_evictions(world, 61)
+    delete(world, "a0 a1 a2")
+
+    assert world.place() == {"b3": "c3"}
+
+
+def test_a_group_keeps_running_until_another_cluster_fits_all_members():
+    world = lose_node(JOB, room=3)
+    assert wait_for_evictions(world, 700) == []
+
+    world.capacity("c3", node(cpu=800))
+
+    assert wait_for_evictions(world, 0) == ["a0", "a1", "a2"]
+
+
+def test_a_gang_whose_cluster_is_too_small_frees_its_nodes_and_waits_for_a_busy_cluster():
+    world = lose_node(JOB)
+    world.capacity("c3", pod("other", "n1", 800))
+
+    assert wait_for_evictions(world, 500) == []
+    assert wait_for_evictions(world, 100) == ["a0", "a1", "a2"]
+
+
+def test_a_replacement_that_finds_room_ends_the_recovery():
+    world = lose_node(JOB)
+    world.wait(61)
+    world.capacity("c2", node(cpu=800))
+
+    assert world.place() == {"b3": "c2"}
+    assert wait_for_evictions(world, 100) == []
+    assert get_recovery(world) is None
+
+
+def test_restarts_can_be_turned_off():
+    world = lose_node(JOB, restart_after_s=0)
+
+    assert wait_for_evictions(world, 700) == []
+    events = [event for *_, frame in world.decisions for event in frame.events]
+    assert not any(isinstance(event, GroupChanged) for event in events)
+
+
+@pytest.mark.parametrize(
+    ("kind", "obstacle"),
+    [
+        ({}, GroupObstacle.NOT_REPLACED),
+        ({**JOB, "group": {"workload": "job/a", "retries": 2}}, GroupObstacle.RETRY_LIMIT),
+        ({**JOB, "size": 1}, GroupObstacle.STILL_WORKING),
+        (RAY, GroupObstacle.STILL_WORKING),
+    ],
+)
+def test_a_group_that_must_not_be_evicted_names_a_command(kind, obstacle):
+    world = lose_node(kind)
+    world.wait(61)
+
+    deferral = [each for each in world.settle() if isinstance(each, PodDeferred)][-1]
+
+    assert (deferral.recovery.state, deferral.recovery.obstacle) == (GroupState.BLOCKED, obstacle)
+    assert "kubectl " in format_deferral(deferral)
+    assert wait_for_evictions(world, 700) == []
+
+
+def test_a_member_that_its_user_pinned_keeps_the_group_in_place():
+    world = lose_node(JOB)
+    world.create("a0", "Job/a", group={**JOB["group"], "pinned": True}, pinned_to="c2")
+    assert wait_for_evictions(world, 100) == []
+
+    world.create("a0", **JOB, pinned_to="c2")
+
+    assert wait_for_evictions(world, 0) == ["a0", "a1", "a2"]
+
+
+def test_denied_evictions_are_reported_and_end_if_the_old_cluster_gets_room():
+    world = lose_node(JOB)
+    wait_for_evictions(world, 61)
+    wait_for_evictions(world, 61)
+    assert get_recovery(world).obstacle is GroupObstacle.EVICTION_DENIED
+
+    world.capacity("c2", node(cpu=800))
+
+    assert world.place() == {"b3": "c2"}
+    assert wait_for_evictions(world, 0) == []
+
+
+def test_a_stuck_replacement_is_withdrawn_before_the_others_are_evicted():
+    world = lose_node(JOB)
+    world.capacity("c2", node(cpu=800))
+    assert world.place() == {"b3": "c2"}
+    world.report("b3", Phase.PENDING, node="", problem="0/1 nodes are available")
+    world.wait(61)
+
+    assert [e.uid for e in world.settle() if isinstance(e, PlacementWithdrawn)] == ["b3"]
+    send(world, "b3", DelegateGone, end=End.DELETED)
+    assert wait_for_evictions(world, 0) == ["a0", "a1", "a2"]
+
+
+def test_two_gangs_do_not_restart_for_the_same_room():
+    other = {"owner": "Job/x", "group": {"workload": "job/x", "retries": 6}}
+    world = start(JOB)
+    world.capacity("c2", node(cpu=1600))
+    world.create("x0 x1 x2 x3", **other)
+    world.place()
+    world.report("x0 x1 x2 x3")
+    delete(world, "a3 x3")
+    world.capacity("c2", node(cpu=1200))
+    world.capacity("c3", node(cpu=800))
+    world.create("b3", **JOB)
+    world.create("y3", **other)
+    world.settle()
+
+    assert wait_for_evictions(world, 61) == ["a0", "a1", "a2"]
+
+
+def test_replicas_move_one_by_one_when_their_cluster_is_drained():
+    world = start(REPLICAS)
+    world.capacity("c3", node(cpu=800))
+    world.proxies("c1", VirtualNodeObserved(target="c2", cordoned=True))
+    delete(world, "a3")
+    world.create("b3", **REPLICAS)
+    assert world.place() == {}
+    world.wait(61)
+
+    for new, old in (("b3", "a0"), ("b0", "a1"), ("b1", "a2")):
+        assert world.place() == {new: "c3"}
+        world.report(new)
+        assert wait_for_evictions(world, 0) == []
+        world.report(new, status=READY)
+        assert wait_for_evictions(world, 0) == [old]
+        delete(world, old)
+        assert wait_for_evictions(world, 0) == []
+        world.create(old.replace("a", "b"), **REPLICAS)
+
+    assert world.place() == {"b2": "c3"}
+    assert get_recovery(world) is None
+
+
+def test_no_replica_is_evicted_if_the_new_cluster_cannot_start_the_first():
+    world = lose_node(REPLICAS)
+    world.wait(61)
+    assert world.place() == {"b3": "c3"}
+    world.report("b3", Phase.PENDING, problem="ErrImagePull")
+
+    assert wait_for_evictions(world, 61) == wait_for_evictions(world, 700) == []
+
+
+def test_a_leader_that_runs_alone_restarts_where_its_workers_fit():
+    world = GangWorld(0, 1, 0)
+    world.create("head", **RAY)
+    world.wait(5)
+    assert world.place() == {"head": "c2"}
+    world.report("head")
+    world.capacity("c3", node(cpu=2000))
+    world.create("w0 w1", **RAY, cpu=800)
+    world.settle()
+
+    assert wait_for_evictions(world, 61) == ["head"]
+
+
+@pytest.mark.parametrize(
+    ("remote_slots", "verdict"),
+    [
+        (9, Excluded(reason=Exclusion.GROUP_ELSEWHERE, detail="c2", is_firm=True)),
+        (0, Excluded(reason=Exclusion.GROUP_ELSEWHERE)),
+    ],
+)
+def test_a_leader_stays_out_of_a_source_that_has_no_node_for_its_workers(remote_slots, verdict):
+    world = GangWorld(1, remote_slots)
+    world.capacity("c2", pod("other", "n1", 200 * remote_slots))
+    world.create("head", **RAY)
+    world.create("w0 w1", **RAY, cpu=800)
+    world.wait(5)
+
+    assert world.place() == {}
+    assert world.reasons["head"]["c1"] == verdict
+    assert not isinstance(world.reasons["w0"]["c1"], Excluded)
+
+
+@pytest.mark.parametrize("failed", ["a2", "a2 a3"])
+def test_members_that_succeeded_still_count_after_their_deletion(failed):
+    world = start(JOB)
+    world.report("a0 a1", Phase.SUCCEEDED)
+    delete(world, f"a0 a1 {failed}")
+    world.restore_snapshot()
+    world.create(failed.replace("a", "b"), **JOB)
+
+    assert world.place() == all_in("c2", failed.replace("a", "b"))
+
+
+def test_the_successes_of_another_job_do_not_count():
+    world = start(JOB)
+    world.report("a0 a1 a2 a3", Phase.SUCCEEDED)
+    delete(world, "a0 a1 a2 a3")
+    world.create("x0", "Job/x")
+
+    assert world.place() == {}
+
+
+def test_a_gang_that_was_scaled_below_its_size_still_gets_replacements():
+    gang = {**REPLICAS, "size": 4}
+    world = start(gang)
+    delete(world, "a1 a2 a3")
+    world.create("b1", **gang)
+    assert world.place() == {}
+    assert world.reasons["b1"] == GroupIncomplete(size=4)
+    world.capacity("c3", node(cpu=800))
+    world.wait(61)
+
+    assert world.place() == {"b1": "c2"}
+
+
+def test_the_newest_revision_decides_the_size():
+    world = start({**REPLICAS, "size": 4, "group": {**SET, "revision": "old"}})
+    delete(world, "a1 a2 a3")
+    world.create("b1", "StatefulSet/a", size=2, group={**SET, "revision": "new"}, created=LATER)
+
+    assert world.place() == {"b1": "c2"}
+
+
+def test_a_corrected_member_starts_if_the_corrected_gang_would_fit():
+    world = GangWorld(0, 1)
+    world.create("a0", "StatefulSet/a", size=2, group={**SET, "revision": "old"}, cpu=9000)
+    world.create("b1", "StatefulSet/a", size=2, group={**SET, "revision": "new"}, created=LATER)
+    assert world.place() == {}
+
+    world.capacity("c2", node(cpu=400))
+
+    assert world.place() == {"b1": "c2"}
