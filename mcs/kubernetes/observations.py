@@ -170,7 +170,7 @@ def observe_proxy(
         created=pod.metadata.creation_timestamp or "",
         priority=pod.spec.priority or 0,
         ended=ended,
-        group=add_workload(declared_group or infer_pod_group(pod.metadata, {}, keys), pod),
+        group=add_workload(declared_group or infer_pod_group(pod, {}, keys), pod, {}),
         user=(pod.metadata.annotations or {}).get(keys.creator_annotation, "")[:MAX_USER_LENGTH],
         ungated=ungated,
         local_node=(pod.spec.node_name or "") if ungated else "",
@@ -192,7 +192,7 @@ def observe_proxy(
         rules = extract_topology_rules(user.spec, identity.namespace, pod.metadata.labels or {})
         group = declared_group
         if group is None and not spreads_across_clusters(rules, labels):
-            group = infer_pod_group(pod.metadata, user.spec, keys)
+            group = infer_pod_group(pod, user.spec, keys)
         observed = msgspec.structs.replace(
             identity,
             digest="" if state is PodState.PLACED_LOCALLY or ended else user.digest,
@@ -202,7 +202,7 @@ def observe_proxy(
                 user.pod.spec, user.pod.admitted_tolerations, rules
             ),
             dependencies=_list_dependencies(pod, user.spec, keys, labels, is_target=is_target),
-            group=add_node_conflict(add_workload(group, pod), pod, user.spec),
+            group=add_node_conflict(add_workload(group, pod, user.spec), pod, user.spec),
             pinned_to=_find_pinned_cluster(pod, keys),
             may_stay=can_run_without_delegate(pod, user.spec, labels),
         )

@@ -416,6 +416,7 @@ def _copy_member_details(previous: Proxy, proxy: Proxy) -> None:
             conflict=known.conflict,
             expected_requests=known.expected_requests,
             expected=group.expected or known.expected,
+            elastic=group.elastic or known.elastic,
         )
     proxy.digest, proxy.gates, proxy.pinned_to = previous.digest, previous.gates, previous.pinned_to
     proxy.requests, proxy.constraints = previous.requests, previous.constraints

@@ -20,6 +20,7 @@ from mcs.kubernetes.kinds import Kind, Metadata, Object, OwnerReference, Pod
 from mcs.kubernetes.objects.jobs import JOB_SETS, JOBS, BatchJob, JobSet, count_job_retries
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.delegate_sets import find_controller
+from mcs.kubernetes.pods.pod_groups import MAX_GROUP_SIZE
 from mcs.ports import Clock, Cluster
 from mcs.runtime.workqueue import WorkQueue
 
@@ -107,6 +108,10 @@ class MemberJobTracker:
         job, job_set = self._found.get(key, (None, None))
         if job is None:
             return group
+        if group.inferred and group.name == f"Job/{job.metadata.name}":
+            # The scheduler stops waiting for further members as soon as this many pods exist.
+            pods = min(job.spec.parallelism, job.spec.completions or MAX_GROUP_SIZE, MAX_GROUP_SIZE)
+            group = msgspec.structs.replace(group, expected=pods)
         return msgspec.structs.replace(group, retries=count_job_retries(metadata, job, job_set))
 
     async def _poll(self, key: _JobKey) -> float | None:

@@ -1,11 +1,11 @@
-"""Inference of a pod's group from the labels that well-known controllers set.
+"""Inference of a pod's group from well-known labels, or from the signs in `peer_addresses`.
 
 The pods of such a workload connect to each other by pod IP address, so they belong in one cluster.
 `mcs.decisions.groups.inferred_placement` describes how they are placed.
 
 Sources: `labelPod` and `configureSubmitterContainer` in KubeRay; `labelAndAnnotateObject` in
 JobSet, which Kubeflow Trainer uses too; pkg/webhooks/pod_webhook.go in LeaderWorkerSet;
-`KubernetesConf.labels` in Spark.
+`KubernetesConf.labels` in Spark; `defaultLabels` in the MPI Operator.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from mcs.events.constraints import TopologyRule
 from mcs.events.groups import Group
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.json_data import Json, get_list
-from mcs.kubernetes.kinds import Metadata, OwnerReference
+from mcs.kubernetes.kinds import Metadata, OwnerReference, Pod
+from mcs.kubernetes.pods.peer_addresses import STATEFUL_SET, find_peer_group_name
 from mcs.kubernetes.pods.pod_groups import SPREAD, parse_group_size
 from mcs.names import Keys
 
@@ -26,7 +27,7 @@ ELECTED_BY_OWNER: Final = "by-owner"
 """The value of the `elect` annotation on a pod that is elected because a remote pod owns it."""
 
 RAY_CLUSTER: Final = "RayCluster"
-ELASTIC_KINDS: Final = frozenset({RAY_CLUSTER, "Spark", "Pod"})
+ELASTIC_KINDS: Final = frozenset({RAY_CLUSTER, "Spark", "DaskCluster", "Pod", STATEFUL_SET})
 """The kinds of inferred groups that keep working while members are missing."""
 
 _LEADER_WORKER_SET: Final = "leaderworkerset.sigs.k8s.io"
@@ -36,6 +37,9 @@ _IDENTIFYING_LABELS: Final = {
     # Each replica of a LeaderWorkerSet is a group of its own.
     "LeaderWorkerSet": (f"{_LEADER_WORKER_SET}/name", f"{_LEADER_WORKER_SET}/group-index"),
     "Spark": ("spark-app-selector",),
+    # The pods of these workloads have no subdomain, or have several owners.
+    "KubeflowJob": ("training.kubeflow.org/job-name",),
+    "DaskCluster": ("dask.org/cluster-name",),
 }
 """For each kind of workload, the labels whose values identify one group."""
 
@@ -45,14 +49,15 @@ _MAX_REFERENCE_LENGTH: Final = 253
 """The length limit for an owner's name and UID in the log. The API server does not limit them."""
 
 
-def infer_pod_group(metadata: Metadata, spec: Json, keys: Keys) -> Group | None:
-    """Infer a pod's group from the labels that its controller has set, or return None.
+def infer_pod_group(pod: Pod, spec: Json, keys: Keys) -> Group | None:
+    """Infer a pod's group from its labels, its owner or the addresses of its peers, or return None.
 
     Args:
-        metadata: The metadata of the pod.
+        pod: The pod.
         spec: The spec of the pod. It may be empty for a pod that will not be placed again.
         keys: The annotation and label keys of mcs.
     """
+    metadata = pod.metadata
     annotations = metadata.annotations or {}
     if annotations.get(keys.group_placement_annotation) == SPREAD:
         return None
@@ -61,6 +66,7 @@ def infer_pod_group(metadata: Metadata, spec: Json, keys: Keys) -> Group | None:
     name = find_workload_name(metadata.labels or {}, spec)
     if not name and parent is not None:
         name = f"Pod/{parent.name[:_MAX_REFERENCE_LENGTH]}"
+    name = name or find_peer_group_name(pod, spec)[:_MAX_REFERENCE_LENGTH]
     if not name:
         return None
     return Group(

@@ -10,9 +10,11 @@ from typing import Final
 import msgspec
 
 from mcs.events.groups import ALWAYS_REPLACED, Group
+from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.delegate_sets import find_controller, find_workload
 from mcs.kubernetes.pods.inferred_groups import ELASTIC_KINDS, RAY_CLUSTER, find_workload_name
+from mcs.kubernetes.pods.peer_addresses import has_elastic_size
 
 # A kind has at most 63 characters and a name 253, but the API server does not check this in an
 # owner reference.
@@ -26,10 +28,11 @@ _REVISION_LABELS: Final = (
 _RAY_SUBMITTER: Final = "ray-job-submitter"
 
 
-def add_workload(group: Group | None, pod: Pod) -> Group | None:
+def add_workload(group: Group | None, pod: Pod, spec: Json) -> Group | None:
     """Return a member's group with the facts about its workload that the pod itself shows.
 
     `retries` stays 0 for the pod of a Job, because only the Job shows how many retries are left.
+    `spec` is the complete spec of the pod, or is empty if the agent no longer has it.
     """
     if group is None:
         return None
@@ -40,7 +43,7 @@ def add_workload(group: Group | None, pod: Pod) -> Group | None:
         workload=_format_workload(pod)[:MAX_WORKLOAD_LENGTH],
         revision=next((labels[key] for key in _REVISION_LABELS if key in labels), ""),
         retries=ALWAYS_REPLACED if _is_always_replaced(pod) else 0,
-        elastic=name.partition("/")[0] in ELASTIC_KINDS,
+        elastic=name.partition("/")[0] in ELASTIC_KINDS or has_elastic_size(spec),
     )
 
 

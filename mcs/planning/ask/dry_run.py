@@ -29,6 +29,7 @@ from mcs.planning.ask.node_slots import add_node_slots
 from mcs.planning.ask.pod_rules import check_pod_rules, collect_pod_rules
 from mcs.planning.ask.results import DryRunResult
 from mcs.planning.ask.source_cluster import SourceCluster
+from mcs.planning.ask.split_peers import note_split_peers
 from mcs.planning.ask.suggestions import suggest_smaller_requests
 from mcs.planning.ask.volume_rules import check_volume_rules
 from mcs.planning.engine import decide_until_stable, fold_simulated_observations
@@ -142,6 +143,7 @@ class _DryRun:
             new.starts |= {pod.uid: placed[pod.uid] for pod in new.pods if pod.uid in placed}
         check_pod_rules(self._state, self.templates, self._rules)
         check_volume_rules(self._objects, self.templates)
+        note_split_peers(self.templates)
 
     def build_result(self, index: int, *, suggest: bool) -> DryRunResult:
         """Return the result for the template with this index, with a suggestion if requested."""

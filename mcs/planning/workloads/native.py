@@ -13,6 +13,7 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.pods.proxy import remove_gate, restore_user_spec, tolerates_virtual_nodes
 from mcs.names import Keys
 from mcs.planning.workloads.autoscalers import count_replicas
+from mcs.planning.workloads.containers import update_spec
 from mcs.planning.workloads.lifecycle import has_finished, is_suspended
 from mcs.planning.workloads.manifest_objects import OBJECT_FIELDS, Fields, ManifestObject
 from mcs.planning.workloads.pod_schema import check_metadata, check_pod_spec, get_pod_template
@@ -148,6 +149,8 @@ def _expand_stateful_set(item: ManifestObject, context: RuleContext) -> Iterator
     check_pod_count(replicas)
     labels = {"controller-revision-hash": item.uid}
     template = build_template(item, get_pod_template(spec), replicas, labels=labels)
+    if service := spec.get_text("serviceName"):
+        template = update_spec(template, subdomain=service)
     first = spec.get_object("ordinals").get_count("start", 0)
     pod_names = [f"{item.unique_name}-{first + index}" for index in range(replicas)]
     yield add_claims_of_pods(template, spec, pod_names, context)

@@ -159,7 +159,7 @@ class PodTemplate(NamedTuple):
             raise BadManifest(f"{self.name}: the pod template is invalid: {error}") from error
         group = parse_pod_group(pod, keys)
         if group is None and not spreads_across_clusters(rules, cluster_labels):
-            group = infer_pod_group(pod.metadata, spec, keys)
+            group = infer_pod_group(pod, spec, keys)
         pinned = (pod.metadata.annotations or {}).get(keys.clustername_annotation, "").strip()
         # The scheduler replaces this overhead with that of the RuntimeClass in each cluster.
         constraints = msgspec.structs.replace(

@@ -125,3 +125,13 @@ async def test_a_job_is_polled_once_for_all_members_and_not_for_other_pods():
             await source.status(name, phase="Succeeded")
         await source.get_group_after(2 * POLL_S)
         assert source.reads == 1
+
+
+async def test_the_inferred_group_of_a_job_expects_the_pods_that_run_in_parallel():
+    source = Source()
+    owners = await source.create_owner(parallelism=8, completions=4)
+    await source.proxy("a", {"subdomain": "workers"}, ownerReferences=owners)
+    async with source.running():
+        group = await source.get_group_after(0)
+
+    assert (group.name, group.size, group.expected) == ("Job/train", 1, 4)

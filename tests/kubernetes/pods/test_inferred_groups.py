@@ -32,7 +32,7 @@ def observe_group(labels=None, annotations=None, owners=(), env=(), **spec):
 
 
 def inferred(name, **fields):
-    elastic = name.startswith(("RayCluster/", "Spark/", "Pod/"))
+    elastic = name.startswith(("RayCluster/", "Spark/", "DaskCluster/", "Pod/"))
     return Group(name=name, size=1, inferred=True, elastic=elastic, **fields)
 
 
@@ -43,6 +43,8 @@ def inferred(name, **fields):
         ({"jobset.sigs.k8s.io/jobset-name": "train"}, "JobSet/train"),
         (REPLICA, "LeaderWorkerSet/vllm/1"),
         ({"spark-app-selector": "spark-1f"}, "Spark/spark-1f"),
+        ({"training.kubeflow.org/job-name": "pi"}, "KubeflowJob/pi"),
+        ({"dask.org/cluster-name": "squares"}, "DaskCluster/squares"),
     ],
 )
 def test_the_labels_of_a_known_controller_name_the_group(labels, name):

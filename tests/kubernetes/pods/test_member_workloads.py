@@ -13,11 +13,11 @@ GANG = Group(name="gang", size=2)
 def describe(api, kind, labels=None, **spec):
     owner = {"apiVersion": api, "kind": kind, "name": "web-5d", "controller": True}
     pod = {"metadata": {"ownerReferences": [owner], "labels": labels}, "spec": spec}
-    return add_workload(GANG, msgspec.convert(pod, Pod))
+    return add_workload(GANG, msgspec.convert(pod, Pod), spec)
 
 
 def test_a_bare_pod_has_no_workload_and_no_retries():
-    assert add_workload(GANG, Pod()) == GANG
+    assert add_workload(GANG, Pod(), {}) == GANG
 
 
 @pytest.mark.parametrize(
@@ -57,3 +57,12 @@ def test_the_workload_has_the_name_that_kubectl_accepts(api, kind, labels, workl
     group = describe(api, kind, labels)
 
     assert (group.workload, group.revision) == (workload, revision)
+
+
+@pytest.mark.parametrize(("nodes", "is_elastic"), [("2:4", True), ("4:4", False), ("4", False)])
+def test_torchrun_with_a_range_of_sizes_is_elastic(nodes, is_elastic):
+    for container in (
+        {"args": ["--nnodes", nodes]},
+        {"env": [{"name": "PET_NNODES", "value": nodes}]},
+    ):
+        assert describe("batch/v1", "Job", containers=[container]).elastic == is_elastic
