@@ -44,7 +44,7 @@ from mcs.kubernetes.pods.inferred_groups import infer_pod_group, spreads_across_
 from mcs.kubernetes.pods.member_workloads import MAX_WORKLOAD_LENGTH, add_workload
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations
 from mcs.kubernetes.pods.platform_keys import is_platform_key
-from mcs.kubernetes.pods.pod_groups import add_node_conflict, parse_pod_group_leniently
+from mcs.kubernetes.pods.pod_groups import add_node_conflict, add_pin, parse_pod_group_leniently
 from mcs.kubernetes.pods.resource_requests import compute_bound_pod_requests, compute_pod_requests
 from mcs.kubernetes.pods.source_features import find_source_features
 from mcs.kubernetes.pods.source_rules import can_run_without_delegate
@@ -179,8 +179,9 @@ def observe_proxy(
     )
     try:
         # A local pod that is bound to a node will never be placed again. Report only its requests
-        # and constraints, and skip the fields that are needed only to choose a cluster.
-        if state is PodState.LOCAL:
+        # and constraints, and skip the fields that are needed only to choose a cluster. A member of
+        # a group is reported in full, because the scheduler may have to plan for its replacement.
+        if state is PodState.LOCAL and (identity.group is None or ended):
             requests, node_constraints = (
                 compute_pod_requests(pod.spec),
                 extract_scheduling_constraints(pod.spec),
@@ -195,14 +196,16 @@ def observe_proxy(
             group = infer_pod_group(pod, user.spec, keys)
         observed = msgspec.structs.replace(
             identity,
-            digest="" if state is PodState.PLACED_LOCALLY or ended else user.digest,
+            digest="" if state in LOCAL_STATES or ended else user.digest,
             gates=list_non_mcs_scheduling_gates(pod.spec),
             requests=compute_pod_requests(user.pod.spec),
             constraints=extract_scheduling_constraints(
                 user.pod.spec, user.pod.admitted_tolerations, rules
             ),
             dependencies=_list_dependencies(pod, user.spec, keys, labels, is_target=is_target),
-            group=add_node_conflict(add_workload(group, pod, user.spec), pod, user.spec),
+            group=add_pin(
+                add_node_conflict(add_workload(group, pod, user.spec), pod, user.spec), pod, keys
+            ),
             pinned_to=_find_pinned_cluster(pod, keys),
             may_stay=can_run_without_delegate(pod, user.spec, labels),
         )

@@ -165,6 +165,6 @@ class GroupRecords:
             oldest = next(unused, next(iter(self._past)))
             del self._past[oldest]
             self._past_digest.remove(oldest)
-        past = self._past[key] = self._past.pop(key, None) or GroupPast()
+        past = self._past[key] = self._past.pop(key, GroupPast())
         self._past_digest.mark_changed(key)
         return past

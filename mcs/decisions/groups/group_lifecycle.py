@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.capacity.scale_up import NODE_PROVISION_TIMEOUT_S, get_scale_up_timeout_s
+from mcs.decisions.capacity.scale_up import get_scale_up_timeout_s
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
@@ -29,6 +29,7 @@ from mcs.decisions.groups.restart_planner import RestartPlanner, add_obstacle, c
 from mcs.decisions.queue.reviews import get_review_window
 from mcs.events.decisions import Decision, GroupChanged, PlacementWithdrawn
 from mcs.events.groups import GangFailure, GroupObstacle, GroupRecovery
+from mcs.events.node_pools import NODE_PROVISION_TIMEOUT_S
 from mcs.kubernetes.status.delegate_status import decode_delegate_status
 from mcs.kubernetes.status.reachability import READY
 from mcs.projections.group_records import EVICTING_STATES, RecoveryRecord

@@ -115,6 +115,12 @@ def _identify_owner(pod: Pod) -> str:
     return f"{controller.kind}/{controller.uid}"[:_MAX_OWNER_LENGTH] if controller else ""
 
 
+def add_pin(group: Group | None, pod: Pod, keys: Keys) -> Group | None:
+    """Return a member's group with `pinned` set, if the member's annotation names a cluster."""
+    cluster = (pod.metadata.annotations or {}).get(keys.clustername_annotation, "").strip()
+    return msgspec.structs.replace(group, pinned=True) if group and cluster else group
+
+
 def add_node_conflict(group: Group | None, pod: Pod, user_spec: Json) -> Group | None:
     """Return a member's group with `conflict` set, if the member needs a node of its own."""
     if group is None or (group.size == 1 and not group.inferred):

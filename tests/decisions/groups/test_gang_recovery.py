@@ -199,9 +199,7 @@ def test_a_gang_whose_pods_are_all_replaced_avoids_the_failed_cluster_for_an_hou
     assert world.place() == all_in(expected, "r0 r1 r2 r3")
 
 
-@pytest.mark.parametrize(
-    ("slots", "fields"), [(3, {}), (4, {"owner": ""}), (0, {"spread": True})], ids=str
-)
+@pytest.mark.parametrize(("slots", "fields"), [(3, {}), (0, {"spread": True})], ids=str)
 def test_a_partial_start_gets_more_time_if_a_restart_elsewhere_is_impossible(slots, fields):
     world = start_in_part(0, 30, slots, **fields)
     world.wait(599)
@@ -209,6 +207,20 @@ def test_a_partial_start_gets_more_time_if_a_restart_elsewhere_is_impossible(slo
     world.wait(2)
 
     assert end_partial_start(world) == all_in(True, "a0 a1")
+
+
+@pytest.mark.parametrize(
+    "fields", [{"owner": ""}, {"group": {"workload": "job/a", "retries": 1}}], ids=str
+)
+def test_a_partial_start_evicts_no_pod_that_would_not_be_replaced(fields):
+    world = start_in_part(0, 30, 4, **fields)
+    world.wait(601)
+
+    assert withdrawals(world) == {}
+    assert world.state.groups.get_recovery(("c1", "default", "train", 0)).pods == (
+        "pod-a0",
+        "pod-a1",
+    )
 
 
 def test_a_member_that_is_rejected_after_the_others_have_started_ends_the_start_too():
