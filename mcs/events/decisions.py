@@ -193,7 +193,8 @@ class Policy(EventPart, frozen=True, kw_only=True):
     cycle_frames: Count = 256
     compact_every_s: Count = 86_400
     reserve_after_s: Count = 0
-    restart_after_s: Count = 60
+    # This exceeds `lost_after_s`, so that a dead cluster counts as lost before its groups restart.
+    restart_after_s: Count = 45
 
 
 DEFAULT_POLICY: Final = Policy(score="auto", reserve_after_s=1800)

@@ -144,7 +144,7 @@ scheduler:
     # stuckAfter: 30
     # Time after which a pod group that runs only in part restarts in a cluster where it fits. 0
     # disables restarts. Accepts a unit, as in 5m.
-    # restartAfter: 60
+    # restartAfter: 45
     # Time that a pod which fits nowhere waits for free capacity before a cluster scales up for it.
     # Accepts a unit, as in 5m.
     # growAfter: 0
@@ -177,7 +177,7 @@ scheduler:
     # Prefer `scheduler.policy.stuckAfter`, which overrides it.
     # stuckAfter: 30
     # Prefer `scheduler.policy.restartAfter`, which overrides it.
-    # restartAfter: 60
+    # restartAfter: 45
     # Prefer `scheduler.policy.growAfter`, which overrides it.
     # growAfter: 0
     # Prefer `scheduler.policy.growWithin`, which overrides it.

@@ -62,7 +62,7 @@ _OPTIONS: Final = (
     _PolicyOption(
         flag="--restart-after SECONDS",
         field="restart_after_s",
-        default=60,
+        default=45,
         minimum=0,
         help="Time after which a pod group that runs only in part restarts in a cluster where it "
         "fits. 0 disables restarts",

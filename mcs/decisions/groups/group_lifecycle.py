@@ -201,6 +201,12 @@ class GroupLifecycle:
         is_replaced = len(group.active) >= record.size and all(map(_is_ready, new))
         if any(each.is_due_for_eviction for each in old):
             return []
+        # A server can need minutes to become ready. The wait is limited all the same, because some
+        # servers become ready only when their peers have arrived.
+        waited_s = (self._state.elapsed_ms - record.since_ms) // 1000
+        is_warming_up = any(map(_is_ready, old)) and not all(map(_is_ready, new))
+        if is_warming_up and waited_s < self._state.policy.grow_within_s:
+            return []
         return old[:1] if is_replaced or self._is_late(group, record.since_ms) else []
 
     def _is_late(self, group: GroupView, since_ms: int) -> bool:

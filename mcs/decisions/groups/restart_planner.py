@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Sequence
+from functools import cached_property
 from typing import Final
 
 import msgspec
 
 from mcs.decisions.capacity.node_chooser import NodeChoice
+from mcs.decisions.capacity.node_fit import fits_empty_node
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
 from mcs.decisions.groups.cluster_sizes import list_large_clusters
@@ -29,6 +31,7 @@ from mcs.events.groups import GroupObstacle, GroupRecovery
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.group_records import EVICTING_STATES
 from mcs.projections.group_runs import REPLICA_CONTROLLERS
+from mcs.projections.groups import GroupKey
 from mcs.projections.placement import Placement
 
 MAX_NAMED_PODS: Final = 8
@@ -58,6 +61,8 @@ class RestartPlanner:
         has_tried = group.record is not None and group.record.recovery.is_overdue
         if group.members.may_span_clusters or not (is_complete or (is_replicated and has_tried)):
             return None
+        if not may_queue and self._awaits_predecessor(group):
+            return None
         self._book_earlier_restarts()
         first = group.waiting[0].uid if group.waiting else group.stuck[0].uid
         self._evaluator.reserved.honor_reservations_ahead_of(self._state.backlog.proxies[first])
@@ -75,6 +80,34 @@ class RestartPlanner:
             return blocked
         self._book(group, self._list_arriving(group, target), target, keep=True)
         return GroupRecovery(state=MOVING if moves else RESTARTING, target=target)
+
+    @cached_property
+    def _deleted_members(self) -> dict[GroupKey, list[str]]:
+        """The UIDs of the proxies that are being deleted, by the group that they have left."""
+        by_group: dict[GroupKey, list[str]] = {}
+        for uid in self._state.backlog.leaving:
+            if (proxy := self._state.backlog.proxies[uid]).group is not None:
+                by_group.setdefault(proxy.group_key, []).append(uid)
+        return by_group
+
+    def _awaits_predecessor(self, group: GroupView) -> bool:
+        """Return whether a terminating member is about to free a node for its replacement."""
+        state, evaluator = self._state, self._evaluator
+        uid = group.waiting[0].uid if group.waiting else group.stuck[0].uid
+        pods = state.backlog.queue.compute_equivalence_class(state.backlog.proxies[uid])
+        clusters = {each.target for each in group.active} & {*evaluator.list_allowed_clusters(pods)}
+        # A local pod remains a member while it terminates, but a proxy does not.
+        inactive = group.members.served.keys() - {each.uid for each in group.active}
+        former = (*inactive, *self._deleted_members.get(group.key, ()))
+        for each in filter(None, map(state.ledger.get_live_placement, former)):
+            if each.holds_capacity and each.seen is not None and each.target in clusters:
+                node = state.inventory.nodes.get(each.target, {}).get(each.seen.node)
+                adapted = evaluator.adapt(pods, each.target)
+                if node is not None and fits_empty_node(
+                    adapted.requests, adapted.constraints, node
+                ):
+                    return True
+        return False
 
     def _is_working(self, group: GroupView) -> bool:
         """Return whether the running members make progress without the other members."""

@@ -35,7 +35,7 @@ def delete(world, uids):
 
 def start(kind, **policy):
     """Return a world in which four members fill c2."""
-    world = GangWorld(0, 4, 0, **policy)
+    world = GangWorld(0, 4, 0, **{"restart_after_s": 60, **policy})
     world.create("a0 a1 a2 a3", **kind)
     world.wait(5)
     assert world.place() == all_in("c2", "a0 a1 a2 a3")
@@ -119,6 +119,29 @@ def test_a_replacement_that_finds_room_ends_the_recovery():
     assert world.place() == {"b3": "c2"}
     assert wait_for_evictions(world, 100) == []
     assert get_recovery(world) is None
+
+
+@pytest.mark.parametrize(("cordoned", "evicted"), [(False, []), (True, ["a0", "a1", "a2"])])
+def test_a_replacement_waits_for_the_node_of_its_terminating_predecessor(cordoned, evicted):
+    world = start(JOB)
+    world.capacity("c3", node(cpu=800))
+    world.capacity("c2", node(cpu=800, cordoned=cordoned))
+    world.proxies("c1", deleted("a3", grace_s=300))
+    world.create("b3", **JOB)
+    assert world.place() == {}
+
+    assert wait_for_evictions(world, 200) == evicted
+
+
+def test_ready_replicas_keep_serving_while_the_first_new_replica_warms_up():
+    world = lose_node(REPLICAS)
+    world.report("a0 a1 a2", status=READY)
+    world.wait(61)
+    assert world.place() == {"b3": "c3"}
+    world.report("b3")
+
+    assert wait_for_evictions(world, 500) == []
+    assert wait_for_evictions(world, 100) == ["a0"]
 
 
 def test_restarts_can_be_turned_off():
