@@ -1,4 +1,4 @@
-"""Records which of the mechanisms that uphold the invariants I12 to I15 a run has reached.
+"""Records which of the mechanisms that uphold the invariants I12 to I16 a run has reached.
 
 A campaign without violations says little about a mechanism that none of its runs reached.
 """

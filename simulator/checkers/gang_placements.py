@@ -65,10 +65,6 @@ class GangPlacementChecker:
         placing: dict[GangKey, dict[str, str]] = defaultdict(dict)
         for event in events:
             if isinstance(event, PodPlaced) and event.uid in self._members:
-                # A withdrawn local member has lost its gate, so its source can bind it before the
-                # hold takes effect. The scheduler then only records that Binding (seed 30000215).
-                if event.already_bound and self._causes.get_last_placement(event.uid):
-                    continue
                 placing[self._members[event.uid][0]][event.uid] = event.target
         for name, targets in placing.items():
             for problem in self._find_problems(name, targets):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import math
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -49,7 +50,9 @@ class Member(NamedTuple):
 
 
 class Controller:
-    """The base of all controllers, which acts like a person who creates lost bare pods again.
+    """A controller that replaces each lost pod at once, as KubeRay does.
+
+    For bare pods, this class stands for a person who creates the lost pods again.
 
     Attributes:
         spec: The current description of the workload.
@@ -89,9 +92,9 @@ class Controller:
         is_head = self.spec.kind == "RayCluster" and not ordinal
         return HEAD_MILLI if is_head else self.templates[revision].milli
 
-    def would_replace(self, count: int) -> bool:
-        """Return whether a controller replaces the pods so far lost, and `count` further pods."""
-        return self.spec.kind != "Pod"
+    def count_retries(self) -> float:
+        """Return how many more lost pods a controller replaces, or less than 0 past its limit."""
+        return -1 if self.spec.kind == "Pod" else math.inf
 
     def allows_evictions(self, count: int) -> bool:
         """Return whether the PodDisruptionBudget allows the eviction of `count` ready pods."""
@@ -157,13 +160,29 @@ class Controller:
         return {"metadata": metadata | self._build_metadata(ordinal, revision), "spec": spec}
 
     def _build_metadata(self, ordinal: int, revision: int) -> Json:
-        """Build the labels and the owner reference that the controller gives to a pod."""
-        return {}
-
-    def _build_owner(self, api: str, kind: str, suffix: str = "") -> Json:
-        identity = {"name": self.spec.name + suffix, "uid": self._uid + suffix}
-        owner = {"apiVersion": api, "kind": kind, "controller": True, **identity}
-        return {"ownerReferences": [owner]}
+        """Build the metadata that depends on the kind of the workload."""
+        name, kind = self.spec.name, self.spec.kind
+        owner = {"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": self._uid}
+        metadata: Json = {}
+        match kind:
+            case "RayCluster":
+                owner["apiVersion"], role = "ray.io/v1", "worker" if ordinal else "head"
+                metadata["labels"] = {"ray.io/cluster": name, "ray.io/node-type": role}
+            case "Job" | "JobSet":
+                owner |= {"apiVersion": "batch/v1", "kind": "Job"}
+                metadata["labels"] = {"batch.kubernetes.io/job-name": name}
+                if kind == "JobSet":
+                    metadata["labels"]["jobset.sigs.k8s.io/jobset-name"] = name
+            case "StatefulSet":
+                metadata["name"] = f"{name}-{ordinal}"
+                metadata["labels"] = {"controller-revision-hash": f"{name}-r{revision}"}
+            case "Deployment":
+                replica_set = f"{name}-r{revision}"
+                owner |= {"kind": "ReplicaSet", "name": replica_set, "uid": f"uid-of-{replica_set}"}
+                metadata["labels"] = {"pod-template-hash": f"r{revision}"}
+            case _:
+                return {}
+        return {**metadata, "ownerReferences": [{**owner, "controller": True}]}
 
     def _enforce_budget(self, request: Request) -> None:
         """Deny an eviction as the API server does. A Pending pod can always be evicted."""
@@ -172,15 +191,6 @@ class Controller:
             if is_protected and not self.allows_evictions(int(member.is_ready)):
                 text = "Cannot evict pod as it would violate the pod's disruption budget."
                 raise Busy(text, retry_after_s=10.0)
-
-
-class RayController(Controller):
-    """A controller that keeps a small head and its workers running, as KubeRay does."""
-
-    def _build_metadata(self, ordinal: int, revision: int) -> Json:
-        role = "worker" if ordinal else "head"
-        labels = {"ray.io/cluster": self.spec.name, "ray.io/node-type": role}
-        return {"labels": labels, **self._build_owner("ray.io/v1", "RayCluster")}
 
 
 class JobController(Controller):
@@ -193,9 +203,9 @@ class JobController(Controller):
         done = {each.ordinal for each in self.members if each.pod.phase == "Succeeded"}
         return [each for each in super().list_ordinals() if each not in done]
 
-    def would_replace(self, count: int) -> bool:
-        """Return whether the Job stays within its `backoffLimit` if `count` further pods fail."""
-        return self._count_failures() + count <= self.spec.backoff_limit
+    def count_retries(self) -> float:
+        """Return how many more pods may fail within the Job's `backoffLimit`."""
+        return self.spec.backoff_limit - self._count_failures()
 
     def _count_failures(self) -> int:
         return sum(not each.is_active and each.pod.phase != "Succeeded" for each in self.members)
@@ -212,17 +222,11 @@ class JobController(Controller):
             status = {"status": {"failed": failures}}
             await self.api.patch(_JOBS, name, status, namespace=NAMESPACE, subresource="status")
             self._reported = failures
-        if not self.would_replace(0):
+        if self.count_retries() < 0:
             self.is_stopped = True
             self.changed.set()
         await self.delete([e for e in self.active if e.ordinal not in self.list_ordinals()])
         await super()._reconcile()
-
-    def _build_metadata(self, ordinal: int, revision: int) -> Json:
-        labels = {"batch.kubernetes.io/job-name": self.spec.name}
-        if self.spec.kind == "JobSet":
-            labels["jobset.sigs.k8s.io/jobset-name"] = self.spec.name
-        return {"labels": labels, **self._build_owner("batch/v1", "Job")}
 
 
 class StatefulSetController(Controller):
@@ -243,13 +247,6 @@ class StatefulSetController(Controller):
                 await self.delete([existing[ordinal]])
             if not existing[ordinal].is_ready:
                 return
-
-    def _build_metadata(self, ordinal: int, revision: int) -> Json:
-        return {
-            "name": f"{self.spec.name}-{ordinal}",
-            "labels": {"controller-revision-hash": f"{self.spec.name}-r{revision}"},
-            **self._build_owner("apps/v1", "StatefulSet"),
-        }
 
 
 class DeploymentController(Controller):
@@ -292,14 +289,10 @@ class DeploymentController(Controller):
             if removed:
                 self.changed.set()
 
-    def _build_metadata(self, ordinal: int, revision: int) -> Json:
-        owner = self._build_owner("apps/v1", "ReplicaSet", f"-r{revision}")
-        return {"labels": {"pod-template-hash": f"r{revision}"}, **owner}
-
 
 CONTROLLERS: Final[dict[str, type[Controller]]] = {
     "Pod": Controller,
-    "RayCluster": RayController,
+    "RayCluster": Controller,
     "Job": JobController,
     "JobSet": JobController,
     "StatefulSet": StatefulSetController,

@@ -71,7 +71,7 @@ class EvictionChecker:
             return "and bypassed the Eviction API"
         self._evicted.add(pod.uid)
         self._world.mechanisms.reached.add(f"mcs evicted a member of a {group.spec.kind}")
-        if not group.would_replace(0):
+        if group.count_retries() < 0:
             return "which no controller replaces"
         if self._was_whole:
             return "although its workload ran whole"

@@ -124,7 +124,7 @@ class GroupOwners:
     def _find_obstacle(self, group: Controller) -> str:
         """Return the true reason why mcs must not restart a workload by itself, or ""."""
         running, spec = len(self._truth.list_running(group)), group.spec
-        if not group.would_replace(running):
+        if group.count_retries() < running:
             return "no controller would replace the members"
         if not group.allows_evictions(1):
             return "a budget denied the evictions"
