@@ -79,6 +79,7 @@ class CauseChecker:
         self._deleting: set[str] = set()
         self._delayed: set[str] = set()
         self._started: set[str] = set()
+        self._evicting: set[str] = set()
         self._targets: dict[str, str] = {}
         self._ends: dict[str, End | None] = {}
         """How each delegate ended, or None if the target rejected it."""
@@ -193,6 +194,8 @@ class CauseChecker:
             case PlacementWithdrawn():
                 before = self._withdrawn.get(event.placement, True)
                 self._withdrawn[event.placement] = before and event.unstarted_only
+                if event.gang_failure is not None and event.gang_failure.evicts:
+                    self._evicting.add(event.placement)
             case _:
                 pass
 
@@ -242,6 +245,9 @@ class CauseChecker:
         action = f"withdraws {event.placement} ({event.namespace}/{event.name})"
         if event.gang_failure is not None and event.gang_failure.evicts:
             return "" if event.uid in self._grouped else f"{action} with a gang, but it has none"
+        if event.gang_failure and event.unstarted_only and event.placement in self._evicting:
+            # This decision only cancels the eviction.
+            return ""
         if event.unstarted_only:
             delegate = self._delegates.get(event.placement)
             stuck = (

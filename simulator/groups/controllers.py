@@ -14,7 +14,8 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from mcs.errors import Busy, NotFound, Unreachable
-from mcs.kubernetes.kinds import PODS, Kind, MetadataOnlyObject
+from mcs.kubernetes.kinds import PODS
+from mcs.kubernetes.objects.jobs import JOBS
 from mcs.kubernetes.pods.tolerations import NOT_READY_TAINT
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.registry import Request
@@ -25,7 +26,6 @@ from simulator.plan import GroupWorkload, UpdateGroup
 from simulator.world import World
 
 HEAD_MILLI: Final = 100
-_JOBS: Final = Kind(MetadataOnlyObject, "Job", "jobs", api="batch/v1")
 
 
 class Member(NamedTuple):
@@ -152,7 +152,7 @@ class Controller:
         resources = {"requests": {"cpu": f"{self.get_milli(ordinal, revision)}m"}}
         toleration = {"key": NOT_READY_TAINT, "operator": "Exists", "effect": "NoExecute"}
         spec = {
-            "restartPolicy": "Never",
+            "restartPolicy": "Never" if self.spec.kind in {"Job", "JobSet"} else "Always",
             "terminationGracePeriodSeconds": 2,
             "tolerations": [{**toleration, "tolerationSeconds": 2}],
             "containers": [{"name": "main", "image": f"work:{revision}", "resources": resources}],
@@ -216,11 +216,11 @@ class JobController(Controller):
             spec = {"parallelism": count, "completions": count, "completionMode": "Indexed"}
             spec["backoffLimit"] = self.spec.backoff_limit
             manifest = {"metadata": {"name": name}, "spec": spec}
-            job = await self.api.create(_JOBS, manifest, namespace=NAMESPACE)
+            job = await self.api.create(JOBS, manifest, namespace=NAMESPACE)
             self._uid, self._reported = job.metadata.uid, 0
         if (failures := self._count_failures()) != self._reported:
             status = {"status": {"failed": failures}}
-            await self.api.patch(_JOBS, name, status, namespace=NAMESPACE, subresource="status")
+            await self.api.patch(JOBS, name, status, namespace=NAMESPACE, subresource="status")
             self._reported = failures
         if self.count_retries() < 0:
             self.is_stopped = True
