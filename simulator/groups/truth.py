@@ -68,8 +68,9 @@ class GroupTruth:
         present = [member for member, name in self.list_running(group) if name == cluster]
         needed = Counter(map(group.get_milli, group.list_ordinals()))
         needed -= Counter(group.get_milli(each.ordinal) for each in present)
-        # Without a spare node, a rollout can stall in plain Kubernetes too.
-        if not needed and any(each.revision != group.revision for each in present):
+        # Without room for one more pod, a rollout can stall in plain Kubernetes too.
+        surges = group.spec.kind == "Deployment" or not needed
+        if surges and any(each.revision != group.revision for each in group.active):
             needed[group.spec.milli] += 1
         used, sizes = self._capacity.sum_requests(cluster), self._world.clusters[cluster].sizes
         nodes = self._capacity.list_eligible_nodes(cluster, {})
