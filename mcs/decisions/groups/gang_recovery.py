@@ -78,7 +78,7 @@ def end_failed_start(
         return cancel_evictions(gang.active)
     if any(each.started for each in gang.active):
         return _end_partial_start(state, evaluator, gang) if _may_evict(state, gang) else []
-    return _end_incomplete_start(gang)
+    return _end_incomplete_start(state, gang)
 
 
 def is_start_pending(state: State, members: GroupMembers) -> bool:
@@ -141,9 +141,9 @@ def cancel_evictions(active: Sequence[Placement]) -> list[PlacementWithdrawn]:
     return [withdraw_member(each, kept) for each in active if each.is_due_for_eviction]
 
 
-def _end_incomplete_start(gang: StartingGang) -> list[PlacementWithdrawn]:
+def _end_incomplete_start(state: State, gang: StartingGang) -> list[PlacementWithdrawn]:
     """Withdraw a gang that has lost a member before any member has started."""
-    if gang.members.may_span_clusters or not has_lost_member_before_start(gang.active):
+    if gang.members.may_span_clusters or not has_lost_member_before_start(state, gang.active):
         return []
     failed = (each for each in gang.founders if each.ended_without_running)
     culprit = next((each for each in failed if each.gang_failure is None), None)

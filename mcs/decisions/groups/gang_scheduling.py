@@ -100,7 +100,9 @@ def place_group(
     count = count_needed_members(members.size, placed=placed, waiting=len(waiting))
     if count is None and recovery is not None and recovery.is_overdue and _has_shrunk(members):
         count = len(waiting)
-    if count is None or (has_lost_member_before_start(active) and not members.may_span_clusters):
+    if count is None or (
+        has_lost_member_before_start(state, active) and not members.may_span_clusters
+    ):
         return GangOutcome(waiting_for=WaitingReasons({}, GroupIncomplete(size=members.size)))
     group_cluster = "" if members.may_span_clusters else _find_group_cluster(state, members, active)
     if count == 0 or (count == 1 and state.features.group_runs):
@@ -187,6 +189,14 @@ def _has_shrunk(members: GroupMembers) -> bool:
     """Return whether the controllers of a running gang have no further pods on their way."""
     has_gated_member = len(members.waiting) + len(members.served) < len(members.declared)
     return members.is_partly_placed and "" not in members.owners and not has_gated_member
+
+
+def find_successors(members: GroupMembers) -> dict[str, str]:
+    """Map each outdated member to an updated member of its workload, whose template it will get."""
+    outdated, declared = members.find_outdated(), members.declared
+    current = sorted(declared.keys() - outdated - members.ended) if outdated else ()
+    updated = {declared[uid].workload: uid for uid in current}
+    return {uid: updated.get(declared[uid].workload, uid) for uid in outdated}
 
 
 def _replace_outdated(members: GroupMembers, waiting: Sequence[str]) -> list[str]:
@@ -344,11 +354,18 @@ def mark_gang_start(state: State, outcome: GangOutcome, events: list[PodPlaced])
     return [msgspec.structs.replace(event, gang=start) for event in events]
 
 
-def has_lost_member_before_start(active: Sequence[Placement]) -> bool:
+def has_lost_member_before_start(state: State, active: Sequence[Placement]) -> bool:
     """Return whether a gang has lost one of its first members, and can still be withdrawn."""
     if any(each.is_immovable for each in active):
         return False
     starts = Counter(each.gang for each in active if each.gang is not None)
+    if starts and state.features.group_recovery:
+        members = state.backlog.queue.groups[state.backlog.proxies[active[0].uid].group_key]
+        # A member that has run to its end was not lost before the start. Its source can report the
+        # end before the result is known, so this also applies to a member that has failed.
+        ended = filter(None, map(state.ledger.get_latest_placement, members.ended))
+        if any(each.started and each.gang in starts for each in ended):
+            return False
     return any(count < start.size for start, count in starts.items())
 
 

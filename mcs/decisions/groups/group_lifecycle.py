@@ -113,7 +113,8 @@ class GroupLifecycle:
         if record is not None and current is MOVING:
             return self._continue_move(group, record)
         # The pods that a remote pod owns follow that pod, which a restart would not move.
-        if not group.runs_in_part or any(each.parent for each in group.members.declared.values()):
+        has_parent = any(each.parent for each in group.members.declared.values())
+        if has_parent or not (group.runs_in_part or group.is_half_moved):
             return None
         if record is None:
             return GroupRecovery(state=DEGRADED)
@@ -195,6 +196,10 @@ class GroupLifecycle:
         # The old members keep serving until the new cluster has shown that it can run the group.
         new = [each for each in group.active if not record.must_leave(each)]
         if group.waiting or not all(each.started for each in new):
+            return []
+        # A rollout replaces the outdated members anyway. After an eviction, their old ReplicaSet
+        # would create them again, in the room that was planned for their successors.
+        if group.members.find_outdated() and not self._is_late(group, record.since_ms):
             return []
         if new and group.members.size > 1 and len(old) < group.needed_count:
             return old

@@ -16,6 +16,7 @@ from mcs.decisions.groups.gang_scheduling import (
     count_succeeded_members,
 )
 from mcs.events.groups import GroupState
+from mcs.projections.group_runs import REPLICA_CONTROLLERS
 from mcs.projections.groups import GroupKey, GroupMembers
 from mcs.projections.placement import Placement
 from mcs.projections.proxy import Proxy
@@ -98,6 +99,21 @@ class GroupView:
         return bool(self.waiting or self.stuck) and any(
             each.started or (each.is_bound_locally and self.waiting) for each in self.active
         )
+
+    @property
+    def is_replicated(self) -> bool:
+        """Whether the group is declared by Deployments or StatefulSets, so that it can move."""
+        return not self.members.is_inferred and all(
+            each.owner_kind in REPLICA_CONTROLLERS for each in self.members.declared.values()
+        )
+
+    @property
+    def is_half_moved(self) -> bool:
+        """Whether an abandoned move has left the members in several clusters."""
+        if self.record is None or self.members.may_span_clusters or not self.is_replicated:
+            return False
+        declared = self.members.declared
+        return len({each.target for each in self.active if not declared[each.uid].pinned}) > 1
 
     @property
     def needed_count(self) -> int:

@@ -66,7 +66,7 @@ def place_inferred_group(
     """Evaluate an inferred group. If it has no cluster yet, try to book nodes for its members."""
     active = members.list_active_placements(state.ledger)
     if cluster := find_inferred_cluster(state, members, active):
-        return GangOutcome(group_cluster=cluster, fits=not _is_leaving_cluster(active))
+        return GangOutcome(group_cluster=cluster, fits=not _is_leaving_cluster(state, active))
     if members.is_gathering:
         return GangOutcome(is_gathering=True)
     # A member fits nowhere if an object that it references is missing in its source. Skip such
@@ -219,11 +219,12 @@ def _find_awaited_restart(state: State, pods: EquivalenceClass, group_cluster: s
     return group_cluster if is_remote and can_replace_all(state.backlog.queue.groups[key]) else ""
 
 
-def _is_leaving_cluster(active: Sequence[Placement]) -> bool:
+def _is_leaving_cluster(state: State, active: Sequence[Placement]) -> bool:
     """Return whether a group is being withdrawn before its start, so that no member may join it."""
     if any(each.is_immovable for each in active):
         return False
-    return has_lost_member_before_start(active) or any(each.intent is not WANTED for each in active)
+    is_withdrawn = any(each.intent is not WANTED for each in active)
+    return is_withdrawn or has_lost_member_before_start(state, active)
 
 
 def _list_expected_members(

@@ -16,6 +16,7 @@ from mcs.decisions.evaluation.preemption import PreemptionPlanner
 from mcs.decisions.groups.cluster_sizes import list_large_clusters
 from mcs.decisions.groups.gang_scheduling import (
     book_members,
+    find_successors,
     list_capacities,
     list_clusters_to_skip,
     list_taken_nodes,
@@ -30,7 +31,6 @@ from mcs.decisions.groups.group_states import (
 from mcs.events.groups import GroupObstacle, GroupRecovery
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.group_records import EVICTING_STATES
-from mcs.projections.group_runs import REPLICA_CONTROLLERS
 from mcs.projections.groups import GroupKey
 from mcs.projections.placement import Placement
 
@@ -53,18 +53,16 @@ class RestartPlanner:
         If `may_queue` is true, a group whose cluster has become too small also restarts for a busy
         cluster. The group then frees its nodes, and waits as a whole like a new group.
         """
-        is_replicated = not group.members.is_inferred and all(
-            each.owner_kind in REPLICA_CONTROLLERS for each in group.members.declared.values()
-        )
+        is_replicated = group.is_replicated
         is_complete = len(group.active) + len(group.waiting) >= group.needed_count
         # A gang that was scaled below its size first gets the chance to continue in its cluster.
         has_tried = group.record is not None and group.record.recovery.is_overdue
         if group.members.may_span_clusters or not (is_complete or (is_replicated and has_tried)):
             return None
-        if not may_queue and self._awaits_predecessor(group):
+        if not may_queue and group.runs_in_part and self._awaits_predecessor(group):
             return None
         self._book_earlier_restarts()
-        first = group.waiting[0].uid if group.waiting else group.stuck[0].uid
+        first = group.waiting[0].uid if group.waiting else (group.stuck or group.active)[0].uid
         self._evaluator.reserved.honor_reservations_ahead_of(self._state.backlog.proxies[first])
         target = self._find_free_cluster(group)
         moves = is_replicated and bool(target)
@@ -153,11 +151,14 @@ class RestartPlanner:
 
     def _list_arriving(self, group: GroupView, cluster: str) -> list[EquivalenceClass]:
         """Return the class of each member, or of its replacement, that is not in `cluster` yet."""
-        backlog = self._state.backlog
-        classes = [backlog.queue.compute_equivalence_class(each) for each in group.waiting]
-        for placement in (each for each in group.active if each.target != cluster):
-            proxy = backlog.proxies[placement.uid]
-            if placement.is_immovable and not group.members.declared[proxy.uid].pinned:
+        backlog, successors = self._state.backlog, find_successors(group.members)
+        uids = [each.uid for each in group.waiting]
+        uids += [each.uid for each in group.active if each.target != cluster]
+        bound = {each.uid for each in group.active if each.is_immovable}
+        classes = []
+        for uid in uids:
+            proxy = backlog.proxies[successors.get(uid, uid)]
+            if proxy.uid in bound and not group.members.declared[proxy.uid].pinned:
                 # A proxy is pinned to the cluster of its virtual node, but its replacement is not.
                 proxy = msgspec.structs.replace(proxy, pinned_to="")
             classes.append(backlog.queue.compute_equivalence_class(proxy))

@@ -337,3 +337,39 @@ def test_a_corrected_member_starts_if_the_corrected_gang_would_fit():
     world.capacity("c2", node(cpu=400))
 
     assert world.place() == {"b1": "c2"}
+
+
+def test_a_move_resumes_if_the_first_replica_starts_late():
+    world = lose_node(REPLICAS)
+    world.wait(61)
+    assert world.place() == {"b3": "c3"}
+    world.report("b3", Phase.PENDING, problem="ErrImagePull")
+    assert wait_for_evictions(world, 61) == []
+
+    world.report("b3", status=READY)
+
+    assert wait_for_evictions(world, 61) == ["a0"]
+
+
+def test_a_move_plans_for_the_updated_requests_and_leaves_old_members_to_the_rollout():
+    world = start({**REPLICAS, "group": {**SET, "revision": "old"}})
+    world.capacity("c3", node(cpu=500))
+    world.create("b0", **{**REPLICAS, "group": {**SET, "revision": "new"}}, created=LATER, cpu=100)
+    world.settle()
+    world.wait(61)
+
+    assert world.place() == {"b0": "c3"}
+    world.report("b0", status=READY)
+    assert wait_for_evictions(world, 0) == []
+    assert wait_for_evictions(world, 61) == ["a0"]
+
+
+def test_a_member_that_finishes_before_the_others_start_does_not_withdraw_them():
+    world = GangWorld(0, 4)
+    world.create("a0 a1 a2 a3", **JOB)
+    world.place()
+    world.report("a1 a2 a3", Phase.PENDING, node="", problem="0/1 nodes are available")
+    world.report("a0", Phase.SUCCEEDED)
+    world.create("a0", **JOB, ended=True)
+
+    assert not any(isinstance(event, PlacementWithdrawn) for event in world.settle())
