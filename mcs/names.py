@@ -73,6 +73,7 @@ DEFAULT_DOMAIN: Final = "multicluster.admiralty.io"
 # The key of the annotation that holds a local pod's placement id, without the domain prefix.
 PLACEMENT: Final = "placement"
 HOLD: Final = "hold"
+HOLD_LIST: Final = "hold-list"
 PROXY_UID: Final = "proxy-uid"
 
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?\Z")
@@ -185,6 +186,11 @@ class Keys(msgspec.Struct, frozen=True):
     def hold_label(self) -> str:
         """The label that makes the API server refuse to bind a proxy that has lost its gate."""
         return self.key(HOLD)
+
+    @property
+    def hold_list(self) -> str:
+        """The Namespace annotation that lists held pods, and the label that activates the list."""
+        return self.key(HOLD_LIST)
 
     @property
     def force_local_annotation(self) -> str:

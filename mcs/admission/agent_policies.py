@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, cast
 
-from mcs.admission.hold_policy import build_cel_is_held
+from mcs.admission.hold_policy import build_cel_changes_only_hold_list, build_cel_is_held
 from mcs.admission.namespace_policies import CEL_IS_TEMPLATE_OBJECT
 from mcs.admission.not_elected import NOT_ELECTED
 from mcs.admission.policies import (
@@ -123,18 +123,36 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
         ),
         *_build_service_policy(namespace, user, keys),
         *_build_endpoint_slice_policy(user),
-        *_build_restriction(
-            "mcs-agent-leases",
-            user,
-            [build_resource_rule(_WRITE_OPERATIONS, ["leases"], group="coordination.k8s.io")],
-            _cel_is_virtual_node(),
-            "write only the Leases of virtual nodes in this namespace",
-            namespaces={"matchLabels": {"kubernetes.io/metadata.name": LEASE_NAMESPACE}},
-        ),
+        *_build_lease_policy(user),
         *_build_role_binding_policy(namespace, user),
         *_build_token_policies(user),
         *_build_certificate_policies(namespace, user),
+        *_build_namespace_update_policy(user, keys),
     ]
+
+
+def _build_lease_policy(user: str) -> list[Json]:
+    """Build the policy that keeps the agent from writing the Leases of real nodes."""
+    return _build_restriction(
+        "mcs-agent-leases",
+        user,
+        [build_resource_rule(_WRITE_OPERATIONS, ["leases"], group="coordination.k8s.io")],
+        _cel_is_virtual_node(),
+        "write only the Leases of virtual nodes in this namespace",
+        namespaces={"matchLabels": {"kubernetes.io/metadata.name": LEASE_NAMESPACE}},
+    )
+
+
+def _build_namespace_update_policy(user: str, keys: Keys) -> list[Json]:
+    """Build the policy that keeps the agent from enabling a namespace or changing its settings."""
+    return _build_restriction(
+        "mcs-agent-hold-lists",
+        user,
+        [build_resource_rule(["UPDATE"], ["namespaces"], scope="Cluster")],
+        build_cel_changes_only_hold_list(keys),
+        f"change only the label and the annotation {keys.hold_list} of a namespace, and may list "
+        "pods only in namespaces that opted in",
+    )
 
 
 def _build_certificate_policies(namespace: str, user: str) -> list[Json]:

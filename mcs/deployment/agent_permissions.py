@@ -159,6 +159,14 @@ PERMISSIONS: Final = (
     ),
     Permission(
         PermissionScope.CLUSTER,
+        ["namespaces"],
+        ["patch"],
+        "list the held pods on a Namespace that has many of them",
+        "mcs-agent-hold-lists",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
         ["services"],
         _WATCH,
         "find Services that select remote pods, and check for name conflicts in the target",

@@ -30,7 +30,7 @@ from mcs.admission.gate_policies import (
     build_gate_policy,
     build_gate_warning_policy,
 )
-from mcs.admission.hold_policy import build_hold_policy
+from mcs.admission.hold_policy import build_hold_list_policies, build_hold_policy
 from mcs.admission.implied_election import build_namespace_label_policy
 from mcs.admission.namespace_policies import (
     NAMESPACE_POLICY_NAMES,
@@ -306,6 +306,8 @@ def _build_policies(namespace: str, keys: Keys, stand_in_image: str | None) -> l
         build_policy_binding(GATE_POLICY),
         build_gate_warning_policy(keys),
         build_policy_binding(GATE_WARNING_POLICY, "Warn"),
+        # The lists must be enforced before `mcs-hold` skips the namespaces that have a list.
+        *build_hold_list_policies(user, keys),
         *build_hold_policy(keys),
         *build_fallback_policy(keys),
         *build_namespace_fallback_policy(keys),

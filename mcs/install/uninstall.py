@@ -196,6 +196,7 @@ async def remove_from_cluster(site: InstallationSite, progress: InstallProgress)
     await delete_and_wait(site, PODS, virtual_node_pods, progress, grace_s=0)
     await _delete_namespaces(site, [TEST_NAMESPACE], progress)
     await remove_created_namespaces(site, progress)
+    await remove_hold_lists(site)
     await _delete_manifests(site, objects, progress)
     enabled = [
         each
@@ -214,6 +215,14 @@ async def remove_from_cluster(site: InstallationSite, progress: InstallProgress)
     names = {each.metadata.name for each in enabled}
     await site.apply(map(build_namespace, sorted(names.difference(unused))))
     progress.done(f"Removed mcs from {site.name}")
+
+
+async def remove_hold_lists(site: InstallationSite) -> None:
+    """Remove the lists of held pods from all Namespaces."""
+    key = Keys(site.domain).hold_list
+    patch = {"metadata": {"labels": {key: None}, "annotations": {key: None}}}
+    for namespace in (await site.api.list(NAMESPACES, labels=key)).items:
+        await site.api.patch(NAMESPACES, namespace.metadata.name, patch)
 
 
 async def remove_created_namespaces(site: InstallationSite, progress: InstallProgress) -> None:

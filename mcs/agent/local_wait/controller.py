@@ -112,8 +112,9 @@ class LocalWaitController:
 
     async def run(self) -> None:
         """Reconcile the unbound proxies until cancelled."""
-        await self._feedback.ready.wait()
         async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._holds.run())
+            await self._feedback.ready.wait()
             tasks.create_task(self._scheduler.run())
             await self._queue.run()
 

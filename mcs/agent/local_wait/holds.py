@@ -1,12 +1,13 @@
 """Verification that the API server refuses to bind a held pod.
 
-The API server enforces a hold from its own cache of pods, so a hold takes effect with a delay. A
+The API server enforces a hold from its own caches, so a hold takes effect with a delay. A
 Binding that was admitted just before that can also be stored a little later. A delegate may
 therefore be created only after these steps:
 
-1. The API server refuses a dry run of a Binding.
-2. `SETTLE_S` pass, in which other API servers catch up and admitted Bindings are stored.
-3. A fresh read shows that the pod is still held and has no node.
+1. The hold list of the namespace, if there is a list, contains the hold (see `hold_lists`).
+2. The API server refuses a dry run of a Binding.
+3. `SETTLE_S` pass, in which other API servers catch up and admitted Bindings are stored.
+4. A fresh read shows that the pod is still held and has no node.
 
 The namespace controller of Kubernetes waits for the same reason before it empties a namespace.
 """
@@ -18,6 +19,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from mcs.admission.hold_policy import HOLD_MESSAGE, HOLD_POLICY
+from mcs.agent.local_wait.hold_lists import HoldListController
 from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.errors import Conflict, Forbidden
 from mcs.kubernetes.kinds import PODS, Pod
@@ -30,7 +32,7 @@ from mcs.runtime.pod_writes import get_pod_key
 SETTLE_S: Final = 2.0
 # The delay between two dry runs.
 RETRY_S: Final = 0.25
-# If dry runs succeed for this long, the admission policy is not installed.
+# If a hold has no effect for this long, a policy is missing or the hold list cannot be written.
 ENFORCEMENT_TIMEOUT_S: Final = 15.0
 
 _logger = logging.getLogger(__name__)
@@ -54,6 +56,11 @@ class HoldVerifier:
         self._clock = clock
         self._keys = keys
         self._verifications: dict[str, _Verification] = {}
+        self._lists = HoldListController(cluster, clock, keys)
+
+    async def run(self) -> None:
+        """Maintain the hold lists, on which the verification depends, until cancelled."""
+        await self._lists.run()
 
     def is_verified(self, uid: str, hold: str) -> bool:
         """Return whether the source cannot bind a pod as long as the pod has this hold."""
@@ -83,7 +90,8 @@ class HoldVerifier:
         if known.is_complete:
             return None
         if known.refused_s is None:
-            if await self._is_binding_refused(pod, virtual_node):
+            is_durable = await self._lists.is_hold_durable(pod)
+            if is_durable and await self._is_binding_refused(pod, virtual_node):
                 known.refused_s = self._clock.monotonic()
                 return SETTLE_S
             if now_s - known.started_s >= ENFORCEMENT_TIMEOUT_S:
@@ -119,8 +127,9 @@ class HoldVerifier:
     async def _bind_instead(self, pod: Pod, virtual_node: str) -> None:
         """Bind a pod to its target's virtual node, which also keeps the pod from running here."""
         _logger.warning(
-            "pod %s cannot be held, because the admission policy %s is missing, so the pod is "
-            "bound to %s and can try no other cluster; apply the output of `mcs manifests agent`",
+            "pod %s cannot be held, because the admission policy %s is missing or the hold list "
+            "of the namespace is outdated, so the pod is bound to %s and can try no other cluster; "
+            "apply the output of `mcs manifests agent`",
             *(get_pod_key(pod), HOLD_POLICY, virtual_node),
         )
         await PodStateWriter(self._cluster, self._keys).bind_instead_of_holding(pod, virtual_node)

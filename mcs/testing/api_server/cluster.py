@@ -110,8 +110,8 @@ class MemoryCluster:
         self._store.compact()
 
     def set_policy_cache(self, read: Callable[[Json], Json]) -> None:
-        """Make the hold policy see the version of a pod that `read` returns for the stored pod."""
-        self._registry.read_cached_pod = read
+        """Make the hold policies see the version that `read` returns for a pod or a Namespace."""
+        self._registry.read_cached = read
 
     def dump(self) -> list[bytes]:
         """Return every stored object as JSON, in a deterministic order."""

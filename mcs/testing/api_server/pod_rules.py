@@ -13,8 +13,9 @@ from typing import Final
 
 from mcs.admission.hold_policy import HOLD_MESSAGE
 from mcs.errors import Conflict, Forbidden
+from mcs.kubernetes.hold_list import UID_PREFIX_LENGTH, HoldListStage
 from mcs.kubernetes.kinds import PODS
-from mcs.names import HOLD
+from mcs.names import HOLD, HOLD_LIST
 from mcs.quantities import parse
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.object_rules import build_conflict_error, build_invalid_error
@@ -193,13 +194,24 @@ def check_status(old: Json, new: Json) -> None:
             )
 
 
-def check_hold(pod: Json, binding: Json) -> None:
-    """Raise `Forbidden` if the hold policy of mcs would refuse to bind a pod."""
-    metadata, exempt = pod["metadata"], (binding.get("metadata") or {}).get("labels") or {}
-    for key, value in (metadata.get("labels") or {}).items():
-        is_hold = key.endswith(f"/{HOLD}") and value.startswith(f"{metadata['uid']}.")
-        if is_hold and key not in exempt:
-            raise Forbidden(HOLD_MESSAGE, code=403)
+def check_hold(pod: Json, binding: Json, namespace: Json | None = None) -> None:
+    """Raise `Forbidden` if a hold policy of mcs would refuse to bind a pod in a Namespace."""
+    metadata, sent = pod["metadata"], binding.get("metadata") or {}
+    if _find_mcs_value(sent, "labels", HOLD):
+        return
+    enclosing = namespace["metadata"] if namespace else {}
+    stage = _find_mcs_value(enclosing, "labels", HOLD_LIST)
+    entry = f" {metadata['name']}/{sent.get('uid', '')[:UID_PREFIX_LENGTH]}"
+    is_listed = entry in _find_mcs_value(enclosing, "annotations", HOLD_LIST)
+    is_labeled = _find_mcs_value(metadata, "labels", HOLD).startswith(f"{metadata['uid']}.")
+    if (stage and is_listed) or (stage != HoldListStage.COMPLETE and is_labeled):
+        raise Forbidden(HOLD_MESSAGE, code=403)
+
+
+def _find_mcs_value(metadata: Json, field: str, name: str) -> str:
+    """Return the value of the label or annotation with this name in any domain, or ""."""
+    values: dict[str, str] = metadata.get(field) or {}
+    return next((value for key, value in values.items() if key.endswith(f"/{name}")), "")
 
 
 def apply_pod_binding(pod: Json, binding: Json, now: str) -> Json:

@@ -37,7 +37,7 @@ class ApiWriteHandler:
 
     def __init__(self, store: Store, clock: Clock, random: Random) -> None:
         self.validators: list[Validator] = []
-        self.read_cached_pod: Callable[[Json], Json] = lambda pod: pod
+        self.read_cached: Callable[[Json], Json] = lambda stored: stored
         self._store = store
         self._clock = clock
         self._random = random
@@ -168,7 +168,8 @@ class ApiWriteHandler:
             metadata.get("resourceVersion", ""),
         )
         self.validate(request)
-        pod_rules.check_hold(self.read_cached_pod(entry.manifest), binding)
+        namespace = self.read_cached(self.entry(NAMESPACES, "", request.namespace).manifest)
+        pod_rules.check_hold(self.read_cached(entry.manifest), binding, namespace)
         now = object_rules.timestamp(self._clock.now())
         new = pod_rules.apply_pod_binding(entry.manifest, binding, now)
         if not dry_run:

@@ -419,12 +419,96 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: mcs-hold
+  name: mcs-hold-list
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchExpressions:
+      - key: '{{ .Values.domain }}/hold-list'
+        operator: Exists
+    objectSelector:
+      matchExpressions:
+      - key: '{{ .Values.domain }}/hold'
+        operator: DoesNotExist
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods/binding, bindings]
+      scope: Namespaced
+  matchConditions: []
+  variables: []
+  validations:
+  - expression: '!namespaceObject.metadata.?annotations[?''{{ .Values.domain }}/hold-list''].orValue('''').contains(''
+      '' + object.metadata.name + ''/'' + (size(object.metadata.?uid.orValue('''')) < 8 ? '''' : object.metadata.?uid.orValue('''').substring(0,
+      8)))'
+    message: mcs holds this pod, because the pod may start in another cluster or must stay off reserved
+      nodes. mcs ends the hold when the pod may run in this cluster. If the pod has no label {{ .Values.domain }}/hold
+      and the mcs agent is down, run `kubectl label namespace NAMESPACE {{ .Values.domain }}/hold-list-`
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-hold-list
+spec:
+  policyName: mcs-hold-list
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-hold-list-changes
 spec:
   failurePolicy: Fail
   matchConstraints:
     matchPolicy: Equivalent
     namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: '{{ .Values.domain }}/hold-list'
+        operator: Exists
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [namespaces, namespaces/status, namespaces/finalize]
+      scope: Cluster
+  matchConditions:
+  - name: not-by-mcs
+    expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+      && (object.metadata.?labels[?'{{ .Values.domain }}/hold-list'] != oldObject.metadata.?labels[?'{{ .Values.domain }}/hold-list']
+      || object.metadata.?annotations[?'{{ .Values.domain }}/hold-list'] != oldObject.metadata.?annotations[?'{{ .Values.domain }}/hold-list'])
+  variables: []
+  validations:
+  - expression: '!object.metadata.?labels[?''{{ .Values.domain }}/hold-list''].hasValue()'
+    message: only mcs writes the label and the annotation {{ .Values.domain }}/hold-list, which keep pods
+      from running twice. Leave both unchanged, or remove the label
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-hold-list-changes
+spec:
+  policyName: mcs-hold-list-changes
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-hold
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchExpressions:
+      - key: '{{ .Values.domain }}/hold-list'
+        operator: NotIn
+        values: [complete]
     objectSelector:
       matchExpressions:
       - key: '{{ .Values.domain }}/hold'
@@ -1270,6 +1354,48 @@ spec:
   policyName: mcs-agent-own-pods
   validationActions: [Deny]
 {{- end }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-hold-lists
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [namespaces]
+      scope: Cluster
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: (oldObject.metadata.?labels[?'multicluster-scheduler'].orValue('') == 'enabled' || object.metadata.?annotations[?'{{ .Values.domain }}/hold-list'].orValue('')
+      in ['', oldObject.metadata.?annotations[?'{{ .Values.domain }}/hold-list'].orValue('')]) && object.metadata.?labels.orValue({}).all(k,
+      k == '{{ .Values.domain }}/hold-list' || object.metadata.?labels[?k] == oldObject.metadata.?labels[?k])
+      && oldObject.metadata.?labels.orValue({}).all(k, k == '{{ .Values.domain }}/hold-list' || object.metadata.?labels[?k]
+      == oldObject.metadata.?labels[?k]) && object.metadata.?annotations.orValue({}).all(k, k == '{{ .Values.domain }}/hold-list'
+      || object.metadata.?annotations[?k] == oldObject.metadata.?annotations[?k]) && oldObject.metadata.?annotations.orValue({}).all(k,
+      k == '{{ .Values.domain }}/hold-list' || object.metadata.?annotations[?k] == oldObject.metadata.?annotations[?k])
+      && dyn(object).metadata.?finalizers == dyn(oldObject).metadata.?finalizers && dyn(object).metadata.?ownerReferences
+      == dyn(oldObject).metadata.?ownerReferences
+    message: the agent of mcs may change only the label and the annotation {{ .Values.domain }}/hold-list
+      of a namespace, and may list pods only in namespaces that opted in
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-hold-lists
+spec:
+  policyName: mcs-agent-hold-lists
+  validationActions: [Deny]
 {{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
 ---
 apiVersion: admissionregistration.k8s.io/v1

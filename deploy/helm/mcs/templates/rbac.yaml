@@ -102,6 +102,11 @@ rules:
 - apiGroups: ['']
   resources: [namespaces]
   verbs: [get, list, watch]
+{{- if has "source" .Values.agent.roles }}
+- apiGroups: ['']
+  resources: [namespaces]
+  verbs: [patch]
+{{- end }}
 - apiGroups: ['']
   resources: [services]
   verbs: [list, watch]
