@@ -24,6 +24,7 @@ from mcs.events.event import (
     SinceSchema8,
     SinceSchema9,
     SinceSchema10,
+    SinceSchema13,
 )
 from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
@@ -118,7 +119,10 @@ class NodeGone(Event, tag="node.gone", frozen=True, kw_only=True):
 
 
 class PodObserved(Event, tag="pod.observed", frozen=True, kw_only=True):
-    """A report that a pod which is neither a proxy nor a delegate uses a real node."""
+    """A report that a pod which is neither a proxy nor a delegate uses a real node.
+
+    `is_permanent` says whether the pod runs until someone deletes it. Older agents omit the field.
+    """
 
     uid: str
     namespace: str
@@ -126,6 +130,7 @@ class PodObserved(Event, tag="pod.observed", frozen=True, kw_only=True):
     node: str
     requests: dict[str, Count] = {}
     priority: Number = 0
+    is_permanent: SinceSchema13[bool | None] = None
 
 
 class PodsObserved(Event, tag="pods.observed", frozen=True, kw_only=True):
@@ -134,6 +139,7 @@ class PodsObserved(Event, tag="pods.observed", frozen=True, kw_only=True):
     `uid`, `name`, `namespace`, `node` and `request` have one entry for each pod. The last three are
     indexes into `namespaces`, `nodes` and `requests`, whose values many pods share. `priorities`
     has one entry for each entry of `requests`, or is empty if all pods have priority 0.
+    `permanent` holds `is_permanent` in the same way, and is empty if an older agent sent the event.
     """
 
     uid: tuple[str, ...]
@@ -145,11 +151,12 @@ class PodsObserved(Event, tag="pods.observed", frozen=True, kw_only=True):
     nodes: tuple[str, ...]
     requests: tuple[dict[str, Count], ...]
     priorities: tuple[Number, ...] = ()
+    permanent: SinceSchema13[tuple[bool | None, ...]] = ()
 
     @property
     def fits(self) -> bool:
         """Whether the event is well formed, with columns of equal length and valid indexes."""
-        if len(self.priorities) not in {0, len(self.requests)}:
+        if not {len(self.priorities), len(self.permanent)} <= {0, len(self.requests)}:
             return False
         columns = (self.name, self.namespace, self.node, self.request)
         indexes = (
@@ -176,6 +183,7 @@ class PodsObserved(Event, tag="pods.observed", frozen=True, kw_only=True):
                 node=self.nodes[node],
                 requests=self.requests[request],
                 priority=self.priorities[request] if self.priorities else 0,
+                is_permanent=self.permanent[request] if self.permanent else None,
             )
 
 

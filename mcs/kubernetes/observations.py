@@ -141,7 +141,16 @@ def observe_pod(pod: Pod) -> PodObserved | None:
         if pod.spec.node_name
         else compute_pod_requests(pod.spec),
         priority=pod.spec.priority or 0,
+        is_permanent=is_permanent(pod),
     )
+
+
+def is_permanent(pod: Pod) -> bool:
+    """Return whether a pod runs until someone deletes it.
+
+    Kubernetes requires such a spec for the pods of DaemonSets, Deployments and StatefulSets.
+    """
+    return pod.spec.restart_policy in {None, "Always"} and not pod.spec.active_deadline_seconds
 
 
 def is_unschedulable(pod: Pod) -> bool:

@@ -88,10 +88,17 @@ class Inventory:
         resync_sequence: int,
         *,
         priority: int = 0,
+        is_permanent: bool | None = None,
     ) -> None:
         """Count the requests of a pod that mcs does not manage as used on the pod's node."""
         before = self.pods.observe(
-            self._ensure_usage(cluster), uid, node, requests, resync_sequence, priority=priority
+            self._ensure_usage(cluster),
+            uid,
+            node,
+            requests,
+            resync_sequence,
+            priority=priority,
+            is_permanent=is_permanent,
         )
         self._bookings.recompute_node_overcommitment(cluster, node)
         if before is not None:

@@ -16,7 +16,8 @@ class PodsDump(msgspec.Struct):
     """The snapshot form of one cluster's pods that mcs does not manage, with a list per field.
 
     `node` and `request` are indexes into `nodes` and `requests`. `priorities` has one entry for
-    each entry of `requests`, or is empty if all pods have priority 0.
+    each entry of `requests`, or is empty if all pods have priority 0. `permanent` has the same
+    form, and is empty if the agent does not report which pods are permanent.
     """
 
     uid: list[str] = []
@@ -26,6 +27,7 @@ class PodsDump(msgspec.Struct):
     nodes: list[str] = []
     requests: list[Resources] = []
     priorities: list[int] = []
+    permanent: list[bool | None] = []
 
 
 class InventoryDump(msgspec.Struct):
@@ -37,25 +39,27 @@ class InventoryDump(msgspec.Struct):
     pools: list[NodePoolState] = []
 
 
-def dump_pods(pods: Iterator[tuple[str, str, Resources, int, int]]) -> PodsDump:
+def dump_pods(pods: Iterator[tuple[str, str, Resources, int, int, bool | None]]) -> PodsDump:
     """Convert a tuple for each pod into the column-oriented form that snapshots store.
 
     Each tuple holds the pod's UID, node and requests, the sequence of the last full resync that
-    listed the pod, and its priority.
+    listed the pod, its priority, and whether it is permanent.
     """
     dump = PodsDump()
     nodes: dict[str, int] = {}
-    distinct: dict[tuple[int, tuple[tuple[str, int], ...]], int] = {}
-    for uid, node, requests, resync, priority in pods:
+    distinct: dict[tuple[int, bool | None, tuple[tuple[str, int], ...]], int] = {}
+    for uid, node, requests, resync, priority, is_permanent in pods:
         dump.uid.append(uid)
         dump.node.append(nodes.setdefault(node, len(nodes)))
-        request_key = priority, tuple(requests.items())
+        request_key = priority, is_permanent, tuple(requests.items())
         dump.request.append(distinct.setdefault(request_key, len(distinct)))
         dump.resync.append(resync)
     dump.nodes = list(nodes)
-    dump.requests = [dict(items) for _, items in distinct]
-    if any(priority for priority, _ in distinct):
-        dump.priorities = [priority for priority, _ in distinct]
+    dump.requests = [dict(items) for _, _, items in distinct]
+    if any(priority for priority, _, _ in distinct):
+        dump.priorities = [priority for priority, _, _ in distinct]
+    if any(is_permanent is not None for _, is_permanent, _ in distinct):
+        dump.permanent = [is_permanent for _, is_permanent, _ in distinct]
     return dump
 
 
@@ -81,5 +85,6 @@ def convert_pods_dump_to_events(dump: PodsDump) -> Iterator[tuple[int, PodsObser
                 nodes=tuple(dump.nodes),
                 requests=tuple(dump.requests),
                 priorities=tuple(dump.priorities),
+                permanent=tuple(dump.permanent),
             ),
         )

@@ -97,7 +97,13 @@ def _fold_pod(
     state: ProjectionTables, frame: ObservationFrame, resync: int, event: PodObserved
 ) -> None:
     state.inventory.observe_pod(
-        frame.cluster, event.uid, event.node, event.requests, resync, priority=event.priority
+        frame.cluster,
+        event.uid,
+        event.node,
+        event.requests,
+        resync,
+        priority=event.priority,
+        is_permanent=event.is_permanent,
     )
 
 

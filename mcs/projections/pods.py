@@ -71,12 +71,14 @@ class UnmanagedPods:
             self._request_table.priorities[number],
         )
 
-    def iterate(self, usage: NodeUsageTable) -> Iterator[tuple[str, str, Resources, int, int]]:
-        """Yield the UID, node, requests, last resync sequence and priority of a cluster's pods."""
-        for uid in self.rows.get(usage.cluster, {}):
+    def iterate(
+        self, usage: NodeUsageTable
+    ) -> Iterator[tuple[str, str, Resources, int, int, bool | None]]:
+        """Yield the UID, the values of `get` and `is_permanent` for each pod of a cluster."""
+        for uid, row in self.rows.get(usage.cluster, {}).items():
             pod = self.get(usage, uid)
             assert pod is not None, "a listed pod must have a row"
-            yield (uid, *pod)
+            yield (uid, *pod, self._request_table.permanent[self._views[1][row]])
 
     def list_on_node(self, node_number: int) -> Iterator[tuple[int, str, Resources]]:
         """Yield the priority, UID and requests of each pod on a node."""
@@ -108,12 +110,12 @@ class UnmanagedPods:
         self,
         usage: NodeUsageTable,
         resources: Iterable[str],
-        select: Callable[[Resources], bool] = lambda _: True,
+        select: Callable[[Resources, bool | None], bool] = lambda *_: True,
     ) -> dict[str, Column]:
         """Sum the requests of the selected pods on each node.
 
         The result has a column for each of the `resources` that any pod requests, with the nodes in
-        the same order as in `usage`.
+        the same order as in `usage`. `select` receives a pod's requests and its `is_permanent`.
         """
         by_uid = self.rows.get(usage.cluster, {})
         rows = np.fromiter(by_uid.values(), np.intp, len(by_uid))
@@ -121,7 +123,8 @@ class UnmanagedPods:
         numbers, request_indexes = _find_distinct(self._request_column[rows])
         node_rows = np.array([self._registry.rows[each] for each in nodes.tolist()], np.intp)
         requests = [self._request_table.requests[each] for each in numbers.tolist()]
-        is_selected = np.array([select(each) for each in requests], np.bool_)
+        permanent = [self._request_table.permanent[each] for each in numbers.tolist()]
+        is_selected = np.array(list(map(select, requests, permanent)), np.bool_)
         sums: dict[str, Column] = {}
         for name in {PODS}.union(*requests).intersection(resources):
             amounts = [wrap_int64(each.get(name, 0) + (name == PODS)) for each in requests]
@@ -139,6 +142,7 @@ class UnmanagedPods:
         resync_sequence: int,
         *,
         priority: int = 0,
+        is_permanent: bool | None = None,
     ) -> str | None:
         """Add or update a pod, and return the name of its previous node, if any."""
         rows_by_uid = self.rows.get(usage.cluster)
@@ -154,7 +158,9 @@ class UnmanagedPods:
         place, request, resyncs = self._views
         place[row], request[row] = (
             usage.places[node_row],
-            self._request_table.add_references(requests, priority=priority),
+            self._request_table.add_references(
+                requests, priority=priority, is_permanent=is_permanent
+            ),
         )
         resyncs[row] = resync_sequence
         self._marked.append(row)
@@ -172,7 +178,13 @@ class UnmanagedPods:
         if len(set(event.uid)) < len(event.uid):
             for pod in event.each():
                 self.observe(
-                    usage, pod.uid, pod.node, pod.requests, resync_sequence, priority=pod.priority
+                    usage,
+                    pod.uid,
+                    pod.node,
+                    pod.requests,
+                    resync_sequence,
+                    priority=pod.priority,
+                    is_permanent=pod.is_permanent,
                 )
             return
         rows_by_uid = self.rows.setdefault(usage.cluster, {})
@@ -180,9 +192,15 @@ class UnmanagedPods:
         request, node = np.array(event.request, np.intp), np.array(event.node, np.intp)
         node_numbers = np.array([usage.get_node_number(name) for name in event.nodes], np.int32)
         request_numbers = np.array(
-            list(
-                map(self._request_table.find_index, event.requests, event.priorities or repeat(0))
-            ),
+            [
+                self._request_table.find_index(requests, priority, is_permanent=is_permanent)
+                for requests, priority, is_permanent in zip(
+                    event.requests,
+                    event.priorities or repeat(0),
+                    event.permanent or repeat(None),
+                    strict=False,
+                )
+            ],
             np.int32,
         )
         # In a full resync, most pods have the same node and requests as before. For those pods,
@@ -252,8 +270,9 @@ class UnmanagedPods:
         for number, count in enumerate(counts):
             if count:
                 priority = event.priorities[number] if event.priorities else 0
+                is_permanent = event.permanent[number] if event.permanent else None
                 request_ids[number] = self._request_table.add_references(
-                    event.requests[number], count, priority
+                    event.requests[number], count, priority, is_permanent=is_permanent
                 )
         nodes, places = np.zeros((2, len(event.nodes)), np.intp)
         for number in np.unique(node).tolist():

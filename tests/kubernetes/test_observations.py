@@ -122,7 +122,12 @@ def pod(*, labels=None, annotations=None, deleted=None, status=None, **spec):
 
 def test_the_observation_of_a_bound_pod_contains_its_node_and_resource_requests():
     assert observe_pod(pod(nodeName="n1", status={"phase": "Running"})) == PodObserved(
-        uid="u-1", namespace="default", name="a", node="n1", requests={"cpu": 200}
+        uid="u-1",
+        namespace="default",
+        name="a",
+        node="n1",
+        requests={"cpu": 200},
+        is_permanent=True,
     )
 
 
@@ -371,3 +376,16 @@ def test_the_observation_of_a_proxy_names_its_workload(kind, name, workload):
     observed = observe_proxy(msgspec.convert({"metadata": metadata}, Pod), KEYS)
 
     assert observed.workload == workload
+
+
+@pytest.mark.parametrize(
+    ("spec", "is_permanent"),
+    [
+        ({"restartPolicy": "Always"}, True),
+        ({"restartPolicy": "Always", "activeDeadlineSeconds": 60}, False),
+        ({"restartPolicy": "OnFailure"}, False),
+        ({"restartPolicy": "Never"}, False),
+    ],
+)
+def test_a_pod_is_permanent_if_it_cannot_finish(spec, is_permanent):
+    assert observe_pod(pod(nodeName="n1", **spec)).is_permanent is is_permanent

@@ -81,7 +81,7 @@ def test_observing_pods_in_a_batch_gives_the_same_result_as_one_by_one(steps):
 
     for kept in (many, single):
         assert [pod[0] for pod in kept.pods.iterate(kept.loads)] == list(kept.plain)
-        assert {uid: pod for uid, *pod in kept.pods.iterate(kept.loads)} == {
+        assert {uid: pod for uid, *pod, _ in kept.pods.iterate(kept.loads)} == {
             uid: list(pod) for uid, pod in kept.plain.items()
         }
         assert {name: kept.loads.get_used(name) for name in kept.loads.rows} == kept.used()

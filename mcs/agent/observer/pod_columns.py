@@ -34,7 +34,7 @@ class PodsObservedEventBuilder:
 
     def add(self, pod: PodObserved) -> None:
         """Add a pod to the buffer."""
-        request = pod.priority, tuple(pod.requests.items())
+        request = pod.priority, pod.is_permanent, tuple(pod.requests.items())
         for indexes, name in (self._namespaces, pod.namespace), (self._nodes, pod.node):
             if name not in indexes:
                 indexes[name] = len(indexes)
@@ -51,7 +51,8 @@ class PodsObservedEventBuilder:
 
     def take_event(self) -> PodsObserved:
         """Return the buffered pods as one event, and empty the buffer."""
-        priorities = [priority for priority, _ in self._requests]
+        priorities = [priority for priority, _, _ in self._requests]
+        permanent = tuple(is_permanent for _, is_permanent, _ in self._requests)
         event = PodsObserved(
             uid=tuple(self._uid),
             name=tuple(self._name),
@@ -60,8 +61,9 @@ class PodsObservedEventBuilder:
             request=tuple(self._request),
             namespaces=tuple(self._namespaces),
             nodes=tuple(self._nodes),
-            requests=tuple(dict(items) for _, items in self._requests),
+            requests=tuple(dict(items) for _, _, items in self._requests),
             priorities=tuple(priorities) if any(priorities) else (),
+            permanent=permanent if set(permanent) != {None} else (),
         )
         self._clear()
         return event
@@ -74,5 +76,5 @@ class PodsObservedEventBuilder:
         self._request: list[int] = []
         self._namespaces: dict[str, int] = {}
         self._nodes: dict[str, int] = {}
-        self._requests: dict[tuple[int, tuple[tuple[str, int], ...]], int] = {}
+        self._requests: dict[tuple[int, bool | None, tuple[tuple[str, int], ...]], int] = {}
         self._bytes = 0

@@ -1,8 +1,7 @@
 """Computes the capacity that nodes would have once drained, to find the nodes worth reserving.
 
-The pods of DaemonSets never leave a node, but the event log does not say which pods these are. A
-pod that mcs does not manage therefore counts as permanent if it requests less than one CPU and no
-accelerator, like a typical DaemonSet pod. All other pods are expected to end.
+Agents report which of the pods that mcs does not manage are permanent, such as those of DaemonSets
+and Deployments. All other pods are expected to end.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ class ClusterNodes(NamedTuple):
         nodes: The node in each row, or None for an unused row.
         rank: A tie-breaker for each node, which is highest for the alphabetically first name.
         free: The amounts that are free now, by requested resource and row.
-        drained: The amounts that would be free if only DaemonSet-like pods remained.
+        drained: The amounts that would be free if only permanent pods remained.
         without_elected: The amounts that would be free if all elected pods ended.
     """
 
@@ -105,7 +104,10 @@ class DrainedCapacity:
         return cached
 
 
-def _is_permanent(requests: Resources) -> bool:
+def _is_permanent(requests: Resources, reported: bool | None) -> bool:
+    if reported is not None:
+        return reported
+    # Agents before schema 13 report nothing, so assume that small pods belong to DaemonSets.
     return requests.get(CPU, 0) < _ONE_CPU and not list_accelerators(requests)
 
 

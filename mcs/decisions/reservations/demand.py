@@ -98,7 +98,7 @@ class DemandFit:
         )
 
     def fits_when_drained(self, clusters: Sequence[str]) -> bool:
-        """Return whether each class would fit if `clusters` ran only DaemonSet-like pods."""
+        """Return whether each class would fit if `clusters` ran only permanent pods."""
         return all(
             self.count_when_drained(pods, clusters) >= count for pods, count in self._counts.items()
         )

@@ -7,6 +7,8 @@ from hypothesis import strategies as st
 from mcs.agent.observer.pod_columns import MAX_PODS, PodsObservedEventBuilder
 from mcs.events.frames import FRAME_BYTES
 from mcs.events.observations import PodObserved
+from mcs.projections.inventory import Inventory
+from mcs.projections.inventory_dump import convert_pods_dump_to_events, dump_pods
 
 WORDS = st.sampled_from(("a", "b", "c"))
 PODS = st.builds(
@@ -60,3 +62,21 @@ def test_one_columnar_event_can_hold_a_thousand_typical_pods():
         uid = f"{len(columns):036d}"
         columns.add(PodObserved(uid=uid, namespace="n", name="service-7c9d8b6f5-abcde", node="m"))
     assert len(columns) == MAX_PODS
+
+
+def test_equal_pods_that_differ_in_permanence_stay_apart_in_a_resync_and_a_snapshot():
+    columns, inventory, digests = PodsObservedEventBuilder(), Inventory(), set()
+    for flags in (None, None), (True, False), (False, True), (True, None):
+        pods = [
+            PodObserved(uid=uid, namespace="", name=uid, node="m", is_permanent=flag)
+            for uid, flag in zip("ab", flags, strict=True)
+        ]
+        for pod in pods:
+            columns.add(pod)
+        inventory.observe_pods("c1", columns.take_event(), 1)
+        digests.add(inventory.pods.digest())
+
+        dump = dump_pods(inventory.pods.iterate(inventory.usage["c1"]))
+        ((_, restored),) = convert_pods_dump_to_events(dump)
+        assert list(restored.each()) == pods
+    assert len(digests) == 4

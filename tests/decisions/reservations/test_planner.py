@@ -126,6 +126,21 @@ def test_a_node_is_not_reserved_if_the_pod_would_not_fit_beside_its_daemon_pods(
     assert world.reserved == {"large": ["c1/n1"]}
 
 
+@pytest.mark.parametrize("requests", [{"cpu": 100}, {"cpu": 1000}, {GPU: 1}])
+def test_the_agents_report_decides_whether_a_pod_of_any_size_is_worth_waiting_for(requests):
+    world = GpuWorld(1)
+    resident = PodObserved(uid="p", namespace="default", name="p", node="n1", requests=requests)
+    world.capacity("c1", msgspec.structs.replace(resident, is_permanent=True))
+    world.create("large", gpus=8, cpu=96_000)
+    world.wait(RESERVE_AFTER_S)
+    assert world.reserved == {}
+
+    for is_permanent, reserved in (False, {"large": ["c1/n1"]}), (True, {}):
+        world.capacity("c1", msgspec.structs.replace(resident, is_permanent=is_permanent))
+        world.settle()
+        assert world.reserved == reserved
+
+
 def test_a_node_with_a_large_unmanaged_pod_is_reserved_only_if_there_is_no_other():
     world = GpuWorld(2)
     plain = PodObserved(uid="plain", namespace="default", name="p", node="n1", requests={GPU: 1})

@@ -97,6 +97,7 @@ async def test_only_the_resource_usage_is_cached_for_pods_that_mcs_does_not_mana
             name="other",
             node="n1",
             requests={"cpu": 200},
+            is_permanent=True,
         )
         assert pods.others == {other.metadata.uid: used}
 
