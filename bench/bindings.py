@@ -76,7 +76,7 @@ async def run(report: Report, count: int, repeats: int) -> None:
         report.add(f"plain pod {beside}", await measure("plain", repeats), "ms", floor)
         report.add(f"held pod {beside}", await measure(_HELD.format(0), repeats), "ms", floor)
 
-        federation.agents["c1"].kill()
+        federation.agents["c1"].pause()
         unlabeled = {"metadata": {"labels": {_KEYS.hold_list: None}}}
         await client.ask("PATCH", _NAMESPACE, unlabeled, _MERGE)
         report.add(f"plain pod {beside}, without a list", await measure("plain", 30), "ms", floor)
@@ -85,7 +85,7 @@ async def run(report: Report, count: int, repeats: int) -> None:
 def main() -> None:
     """Run the benchmark and print its results."""
     options, report = parse_arguments(__doc__, pods=1000), Report("bindings")
-    asyncio.run(run(report, *((50, 100) if options.short else (options.pods, 1000))))
+    asyncio.run(run(report, *((50, 100) if options.short else (options.pods, 500))))
     report.show()
 
 
