@@ -17,6 +17,7 @@ from mcs.events.decisions import (
     PodPlaced,
 )
 from mcs.events.frames import DecisionFrame, ObservationFrame
+from mcs.kubernetes.pod_state import ADOPTABLE
 from mcs.names import GATE, Keys
 from mcs.ports import StoredMessage, WatchEventType
 from mcs.testing.api_server import Json
@@ -77,7 +78,7 @@ class MechanismRecorder:
         )
         if {"name": GATE} in (before["spec"].get("schedulingGates") or ()):
             yield "a pod lost its gate to wait locally"
-        elif not placement:
+        elif not placement or placement == ADOPTABLE:
             yield "a pod was adopted after an outage"
         elif not placement.endswith(".waiting"):
             yield "a local pod returned to the queue"

@@ -25,6 +25,7 @@ from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.dependencies import list_pod_dependencies
 from mcs.kubernetes.observations import check_observation_size
+from mcs.kubernetes.pod_state import ADOPTABLE
 from mcs.kubernetes.pods.constraints import extract_scheduling_constraints
 from mcs.kubernetes.pods.pod_groups import find_native_group_name, parse_pod_group
 from mcs.kubernetes.pods.proxy import (
@@ -145,7 +146,8 @@ def admit_pod(
         return PodAdmission(operations=patch, warnings=(f"pod {name} is not elected: {reason}",))
     if away and may_stay and keys.group_size_annotation not in annotations:
         # The pod keeps its creator, because the agent adopts it later if it gets no node.
-        patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys, trusted)
+        kept = {**trusted, keys.placement_annotation: ADOPTABLE}
+        patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys, kept)
         warning = f"pod {name} is not elected: {away}, so it runs in this cluster if it fits"
         return PodAdmission(operations=patch, warnings=(warning,))
     return _admit_as_proxy(

@@ -8,7 +8,7 @@ from typing import Final
 from mcs.kubernetes.kinds import Namespace, Pod
 from mcs.kubernetes.ownership import is_daemon_set_pod
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pod_state import has_finalizer
+from mcs.kubernetes.pod_state import is_former_proxy
 from mcs.kubernetes.pods.source_features import find_source_features
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SCHEDULER_NAME, Keys
 
@@ -61,8 +61,8 @@ def can_be_adopted(pod: Pod, namespace: Namespace | None, keys: Keys) -> bool:
     """Return whether mcs may still place an elected pod that the webhook did not make a proxy.
 
     A member of a pod group is not adopted, because the other members may already run as ordinary
-    pods, which mcs would not count. A pod with the finalizer of mcs is not adopted either. That pod
-    was a proxy until another client removed its gate, and its placement IDs would be used again.
+    pods, which mcs would not count. A former proxy is not adopted either. The scheduler has
+    forgotten its attempts, and would use its placement IDs again.
     """
     annotations = pod.metadata.annotations or {}
     labels = (namespace.metadata.labels if namespace else None) or {}
@@ -72,7 +72,7 @@ def can_be_adopted(pod: Pod, namespace: Namespace | None, keys: Keys) -> bool:
         and has_elect_annotation(annotations, keys)
         and labels.get(NAMESPACE_LABEL) == NAMESPACE_ENABLED
         and annotations.get(keys.force_local_annotation) != "true"
-        and not has_finalizer(pod, keys)
+        and not is_former_proxy(pod, keys)
         and keys.group_size_annotation not in annotations
         and pod.spec.scheduler_name != SCHEDULER_NAME
         and not is_daemon_set_pod(pod)

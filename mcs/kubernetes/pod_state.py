@@ -27,6 +27,9 @@ from mcs.names import (
     is_virtual_node_name,
 )
 
+ADOPTABLE: Final = "adoptable"
+"""The placement annotation of an elected pod that the webhook has admitted as an ordinary pod."""
+
 _GATE: Final = Gate(name=GATE)
 _TOLERATION: Final = TolerationSpec(
     key=VIRTUAL_NODE_TAINT, operator="Equal", value=PROVIDER, effect="NoSchedule"
@@ -105,6 +108,17 @@ def find_local_placement(pod: Pod, keys: Keys) -> PlacementId | None:
 def has_finalizer(pod: Pod, keys: Keys) -> bool:
     """Return whether a pod has the finalizer of mcs."""
     return keys.proxy_finalizer in (pod.metadata.finalizers or ())
+
+
+def is_former_proxy(pod: Pod, keys: Keys) -> bool:
+    """Return whether an ordinary pod may have been a proxy until another client removed its gate.
+
+    The webhook records the creator of every proxy, and only mcs can change that annotation or the
+    placement annotation. The result therefore depends on neither the log nor the agent's memory.
+    """
+    annotations = pod.metadata.annotations or {}
+    is_adoptable = annotations.get(keys.placement_annotation) == ADOPTABLE
+    return has_finalizer(pod, keys) or (keys.creator_annotation in annotations and not is_adoptable)
 
 
 def may_need_delegate(pod: Pod) -> bool:

@@ -107,6 +107,8 @@ class LoggedDecisions:
     def _record_decision(self, event: Decision) -> None:
         match event:
             case PodPlaced():
+                if event.placement in self.placed:
+                    self._violations.add("I1", f"the placement ID {event.placement} was used again")
                 self.placed[event.placement] = event
                 self.answered_s.setdefault(event.uid, self._violations.now_s())
             case PodDeferred():

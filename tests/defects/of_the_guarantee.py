@@ -5,8 +5,9 @@ from mcs.agent.local_wait.controller import LocalWaitController
 from mcs.agent.observer.unhandled_pods import UnhandledPodTimer
 from mcs.decisions.constraints import backoff as retry_order
 from mcs.decisions.placement import relocation
+from mcs.kubernetes import pod_state
 from mcs.lifecycle import gate, local_wait
-from simulator.plan_generator import FIRST_HIDDEN_RULES_SEED
+from simulator.plan_generator import FIRST_HIDDEN_RULES_SEED, FIRST_RESERVATIONS_SEED
 from tests.defects.defect import Defect, Edit
 
 
@@ -69,6 +70,16 @@ OF_THE_GUARANTEE = (
         "the manifest of a pod without a gate is sent before the pod is held",
         "I1",
         Edit(LocalWaitController.may_send_manifest, "return is_held and", "return True or"),
+    ),
+    Defect(
+        "a former proxy is adopted, and gets a placement ID again",
+        ("I1",),
+        (
+            Edit(
+                pod_state.is_former_proxy, "return has_finalizer(pod, keys) or", "return False and"
+            ),
+        ),
+        first_seed=FIRST_RESERVATIONS_SEED,
     ),
     build_defect(
         "a late request can remove a newer hold",
