@@ -98,7 +98,9 @@ async def _run(plan: Plan, *, keep_trace: bool) -> RunResult:
     result.duration_s = world.clock.monotonic()
     result.fault_counts = dict(sorted(world.faults.counts.items()))
     transitions = world.checkers.journal.checker.groups.transitions
-    result.mechanisms = sorted(world.mechanisms.reached | transitions.reached)
+    result.mechanisms = sorted(
+        world.checkers.transitions.reached | world.mechanisms.reached | transitions.reached
+    )
     result.digest = _compute_digest(world)
     result.events = sum(stream.last for stream in world.broker.streams.values())
     result.pods = world.checkers.pods

@@ -10,7 +10,7 @@ from collections.abc import Set as AbstractSet
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from mcs.kubernetes.pod_state import LOCAL_STATES, PROXY_STATES, PodState
+from mcs.kubernetes.pod_state import LOCAL_STATES, PROXY_STATES, UNGATED_STATES, PodState
 
 ORDINARY, GATED, WAITING, HELD, BOUND_LOCALLY, PLACED_LOCALLY, LOCAL, DELEGATING, REMOTE = PodState
 
@@ -68,8 +68,12 @@ TRANSITIONS: Final = (
     Transition({PLACED_LOCALLY}, PodAction.HOLD, HELD, "A member of a declared group is stuck."),
     Transition({PLACED_LOCALLY}, PodAction.BIND, REMOTE, "An older scheduler moves a stuck pod."),
     Transition({GATED, HELD}, PodAction.HOLD, None, "A new placement needs its own hold."),
+    # This request does not depend on the pod's version, so it can arrive after a binding.
     Transition(
-        {HELD, WAITING, PLACED_LOCALLY}, PodAction.PREPARE_BINDING, None, "A binding follows."
+        UNGATED_STATES | LOCAL_STATES | {REMOTE},
+        PodAction.PREPARE_BINDING,
+        None,
+        "A binding follows.",
     ),
     Transition(PROXY_STATES - {HELD}, PodAction.END_HOLD, None, "The pod needs no node anymore."),
     Transition({*PodState}, PodAction.RELEASE, None, "No delegate needs the finalizer anymore."),

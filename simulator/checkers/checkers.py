@@ -36,6 +36,7 @@ from simulator.checkers.state_diff import (
     find_digest_defects,
     find_stale_digests,
 )
+from simulator.checkers.transitions import TransitionChecker
 from simulator.checkers.violations import Violations
 from simulator.checkers.waiting_reasons import WaitingReasonChecker
 from simulator.checkers.writes import WriteChecker
@@ -77,6 +78,8 @@ class Checkers:
         self._checks = 0
         self._capacity = FreeCapacity(self.history)
         self._writes = WriteChecker(self.history, self.logged, keys, self.violations)
+        self.transitions = TransitionChecker(keys, self.violations)
+        self.history.pod_listeners.append(self.transitions.on_pod_change)
         self.scale_ups = ScaleUpChecker(self.history, self.logged, self.violations)
         self.copies = SecretCopyChecker(clusters, self.history, keys, self.violations)
         self._permissions = PermissionChecker(self.violations)
@@ -119,6 +122,7 @@ class Checkers:
         Call this before anything else changes, because the checks depend on the current state.
         """
         self._writes.check_write(process, cluster, request)
+        self.transitions.check_write(process, cluster, request)
         self.copies.check_write(process, cluster, request)
         for listener in self.write_listeners:
             listener(cluster, request)
