@@ -249,6 +249,8 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
         ungated: Whether the pod is a Pending pod that the source's own scheduler can see.
         local_node: The node to which the source's own scheduler has bound such a pod.
         awaits_node: Whether the source's autoscaler is adding a node for such a pod.
+        is_overdue: Whether a member of a group has waited so long that its source may try it even
+            if objects are missing there.
         uses_target_identity: Whether the pod wants the target's ServiceAccount even if the source
             lends its own.
         deadline_s: The longest time for which the pod can occupy a node, or 0 if there is no limit.
@@ -279,6 +281,7 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
     uses_target_identity: SinceSchema8[bool] = False
     deadline_s: SinceSchema9[Count] = 0
     workload: SinceSchema10[str] = ""
+    is_overdue: SinceSchema13[bool] = False
 
 
 class ProxyDeleting(Event, tag="proxy.deleting", frozen=True, kw_only=True):

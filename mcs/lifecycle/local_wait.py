@@ -40,7 +40,11 @@ from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pod_state import PodState, find_hold, get_pod_state, has_finalizer
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
-from mcs.kubernetes.pods.source_rules import can_run_without_delegate, may_wait_in_source
+from mcs.kubernetes.pods.source_rules import (
+    MISSING_OBJECT_S,
+    can_run_without_delegate,
+    may_wait_in_source,
+)
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 from mcs.lifecycle.proxy_reconciler import FinishProxy, ProxyView
@@ -78,9 +82,6 @@ _FORBIDDEN_LOCALLY: Final = frozenset(
         Exclusion.CLUSTER_REMOVED,
         Exclusion.NOT_A_TARGET,
         Exclusion.REMOTE_REPLICA,
-        # A pod that lacks an object in its source could not start there anyway. The pod keeps its
-        # gate, so that mcs can place it in any cluster later.
-        Exclusion.MISSING_AT_HOME,
     }
 )
 _UNREPORTED: Final = frozenset(
@@ -302,10 +303,13 @@ def _get_head_start_s(view: WaitView, deferred: PodDeferred | None) -> float:
     """Return how much longer the mcs scheduler may try before a pod loses its gate or its hold."""
     if deferred is None:
         return NO_DECISION_S - view.idle_s if view.falls_back else math.inf
+    verdict = deferred.reasons.get(view.source)
+    lacks_object = isinstance(verdict, Excluded) and verdict.reason is Exclusion.MISSING_AT_HOME
+    limit_s = MISSING_OBJECT_S if lacks_object else UNGATE_AFTER_S
     # After a failed attempt, remove the gate or the hold at once, because the source has little
     # time to bind the pod before the next attempt. Always wait a little longer than `grow_after_s`,
     # so that the mcs scheduler can plan a scale-up first and only one cluster adds a node.
-    gated_s = UNGATE_AFTER_S - view.idle_s if view.log.latest is None else 0.0
+    gated_s = limit_s - view.idle_s if view.log.latest is None else 0.0
     # A reservation ends when its pod is placed, but that pod needs some more time to get its node.
     yields_s = UNGATE_AFTER_S - view.readmitted_s
     return max(gated_s, yields_s, view.scale_up_in_s + UNGATE_AFTER_S)

@@ -127,6 +127,7 @@ class ProxyTable:
             if event.dependencies
             else (),
             missing=event.missing,
+            is_overdue=event.is_overdue,
             group=event.group,
             problem=event.problem,
             resync=resync_sequence,

@@ -168,6 +168,7 @@ class Proxy(msgspec.Struct, gc=False):
             gate is gone. The agents of schemas before 7 cannot.
         local_node: The node to which the source's own scheduler has bound the waiting pod.
         awaits_node: Whether the source's autoscaler is adding a node for the waiting pod.
+        is_overdue: Whether its source may try the pod even if objects are missing there.
         uses_target_identity: Whether the pod declines a ServiceAccount that its source lends.
         constraints_digest: The digest of its constraints if they are shared with other proxies (see
             `SharedConstraints`). A copy of the proxy with other constraints must clear this field.
@@ -224,6 +225,7 @@ class Proxy(msgspec.Struct, gc=False):
     paused_until_s: int = 0
     shares_reasons: bool = False
     deferred_class: str = ""
+    is_overdue: bool = False
 
     @property
     def ended(self) -> bool:

@@ -209,6 +209,7 @@ class SchedulingQueue:
             conflict=proxy.group.conflict if proxy.group else "",
             needs=proxy.needs,
             missing=proxy.missing,
+            is_overdue=proxy.is_overdue,
             tried=tuple(cluster for _, cluster in sorted(tried)) if tried else (),
             shares_reasons=proxy.shares_reasons,
             awaits_node=proxy.awaits_node,

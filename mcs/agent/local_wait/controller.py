@@ -12,7 +12,6 @@ import asyncio
 import logging
 import math
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Final, assert_never
 
 import msgspec
@@ -52,7 +51,7 @@ from mcs.projections.placement import Placement
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.log_fields import LogFields, get_proxy_log_fields
 from mcs.runtime.pod_writes import get_pod_key, patch_pod, require_version
-from mcs.runtime.timestamps import format_metav1_time
+from mcs.runtime.timestamps import format_metav1_time, measure_age_s
 from mcs.runtime.workqueue import WorkQueue
 from mcs.settings import TARGET
 
@@ -242,14 +241,15 @@ class LocalWaitController:
             return view
         attempts = self._feedback.ledger.list_attempts(uid)[::-1]
         refusals = (find_permanent_refusal(each.seen) for each in attempts if not each.started)
+        age_s = measure_age_s(pod.metadata.creation_timestamp, self._clock.now())
         grow_after_s = context.cluster_status.grow_after_s
         is_gated = get_pod_state(pod, self._keys) is PodState.GATED
         return msgspec.structs.replace(
             view,
             # A new gated pod is the common case. Its spec is parsed only if the pod has to wait.
             may_stay=(is_gated and not view.idle_s and not log.latest) or self._may_stay(pod),
-            age_s=self._get_age_s(pod) if log.latest else 0.0,
-            scale_up_in_s=grow_after_s - self._get_age_s(pod) if grow_after_s else -math.inf,
+            age_s=age_s,
+            scale_up_in_s=grow_after_s - age_s if grow_after_s else -math.inf,
             falls_back=context.settings.falls_back,
             awaits_node=self._reporter.is_awaiting_node(uid),
             refusal=next(filter(None, refusals), None),
@@ -278,7 +278,3 @@ class LocalWaitController:
             self._scheduler.add_pod(pod.metadata.uid)
         elif self._scheduler.remove_pod(pod.metadata.uid):
             record.readmitted_at_s = now_s
-
-    def _get_age_s(self, pod: Pod) -> float:
-        created = pod.metadata.creation_timestamp
-        return self._clock.now() - datetime.fromisoformat(created).timestamp() if created else 0.0

@@ -190,6 +190,7 @@ class ClusterObserver:
             started = await self._start_resyncs(dict.fromkeys(self._list_channels(), "a new epoch"))
             if self.proxies is not None:
                 tasks.create_task(self.proxies.missing.run())
+                tasks.create_task(self.proxies.overdue.run())
                 tasks.create_task(self.proxies.jobs.run())
             tasks.create_task(self._scale_ups.run())
             tasks.create_task(self._devices.run())

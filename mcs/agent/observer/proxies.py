@@ -7,6 +7,7 @@ digest are throttled, because some controllers update their pods constantly.
 from __future__ import annotations
 
 import logging
+import math
 from collections.abc import Callable, Mapping
 
 import msgspec
@@ -32,12 +33,15 @@ from mcs.kubernetes.observations import (
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.identity import wants_target_identity
+from mcs.kubernetes.pods.source_rules import MISSING_OBJECT_S, can_become_overdue
 from mcs.kubernetes.pods.spark_executors import add_spark_executors
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.pods import PodEvent, PodInformer
 from mcs.runtime.log_fields import get_proxy_log_fields
 from mcs.runtime.pod_writes import get_pod_key
+from mcs.runtime.timestamps import measure_age_s
+from mcs.runtime.workqueue import WorkQueue
 
 _logger = logging.getLogger(__name__)
 
@@ -68,6 +72,8 @@ class ProxyReporter:
         self.is_target = True
         self.missing = MissingObjectTracker(cluster, clock, self._republish)
         self.jobs = MemberJobTracker(cluster, clock, self._republish_member)
+        self.overdue = WorkQueue(self._publish_overdue, clock, name="overdue pods", workers=1)
+        self._clock = clock
         self.throttle = PerKeyRateLimiter(clock, self._republish, name="proxy changes")
         self._filter = ObservationChangeFilter(publisher, subjects.PROXY, self.throttle)
         self._keys = keys
@@ -176,6 +182,18 @@ class ProxyReporter:
             if (counts_devices if dependency.kind == CLAIM_TEMPLATE else is_pending)
         )
 
+    def _mark_if_overdue(self, observed: ProxyObserved) -> ProxyObserved:
+        """Mark an observation as overdue, or schedule another observation for that time."""
+        left_s = MISSING_OBJECT_S - measure_age_s(observed.created, self._clock.now())
+        if left_s <= 0:
+            return msgspec.structs.replace(observed, is_overdue=True)
+        # Round up, because a tiny delay would not advance the clock.
+        self.overdue.add_after(observed.uid, math.ceil(left_s))
+        return observed
+
+    async def _publish_overdue(self, uid: str) -> None:
+        self._republish(uid)
+
     def _republish(self, uid: str) -> None:
         pod = self._pods.proxies.get(uid)
         if pod is not None:
@@ -212,6 +230,8 @@ class ProxyReporter:
                 observed = add_device_claim_requests(observed, templates)
             if executors := self.missing.get_spark_executors(uid):
                 observed = add_spark_executors(observed, executors)
+        if can_become_overdue(observed) and not is_local and _is_pending(pod):
+            observed = self._mark_if_overdue(observed)
         stable = msgspec.structs.replace(observed, digest="")
         if self._filter.publish_if_changed(uid, observed, stable, urgent=urgent):
             _logger.debug("proxy %s: published", name, extra=get_proxy_log_fields(pod))

@@ -26,9 +26,12 @@ from mcs.events.tenancy import TAKEN_NAMES_SCOPE
 from mcs.kubernetes.kinds import ROLES
 from mcs.kubernetes.objects.dependencies import CLAIM, CLASS_KINDS, PRIORITY_CLASS, SERVICE_ACCOUNT
 from mcs.kubernetes.objects.referenced_objects import format_grant_access_command
+from mcs.kubernetes.pods.source_rules import DISPENSABLE_KINDS, can_be_bound_without
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey
 from mcs.projections.membership import ClusterMember
 from mcs.projections.objects import NAMESPACE, ReferencedObjects
+from mcs.projections.proxy import Proxy
+from mcs.projections.state import State
 
 _IDENTITY_KINDS: Final = frozenset({SERVICE_ACCOUNT, ROLES.name})
 """The kinds of objects that a pod needs in order to use the API server of its target."""
@@ -61,7 +64,14 @@ class ReferenceConstraint(Constraint):
 
     def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
         """Return the properties that determine which objects the pods need."""
-        return pods.source, pods.namespace, pods.needs, pods.missing, pods.uses_target_identity
+        return (
+            pods.source,
+            pods.namespace,
+            pods.needs,
+            pods.missing,
+            pods.uses_target_identity,
+            pods.is_overdue,
+        )
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
         """Return hints that track the namespace's objects, and which namespace names are taken."""
@@ -89,7 +99,8 @@ def find_unusable_referenced_object(
     is_local = target == pods.source
     if not is_local and not namespace.is_open_to(pods.source):
         return _exclude_as_closed(NAMESPACE, pods.namespace, pods)
-    for absent in pods.missing:
+    source_decides = is_local and pods.is_overdue
+    for absent in () if source_decides else pods.missing:
         # An object that the pod refers to is missing in the source cluster, which excludes the
         # target. The only exception is a PersistentVolumeClaim, because a remote target can have
         # its own claim with that name.
@@ -97,6 +108,8 @@ def find_unusable_referenced_object(
             return _build_exclusion(Exclusion.MISSING_AT_HOME, absent, pods)
     for needed in pods.needs:
         if keeps_identity and needed.kind in _IDENTITY_KINDS:
+            continue
+        if source_decides and needed.kind in DISPENSABLE_KINDS:
             continue
         if reason := _check_reference(objects, needed, pods, target, is_local=is_local):
             if reason is Exclusion.SOURCE_NOT_ACCEPTED:
@@ -122,6 +135,14 @@ def check_default_priority_class(
     return (
         None if default.is_open_to(pods.source) else _exclude_as_closed(PRIORITY_CLASS, name, pods)
     )
+
+
+def lacks_object_indefinitely(state: State, member: Proxy) -> bool:
+    """Return whether a member of an inferred group waits for an object without a time limit."""
+    if not member.missing:
+        return False
+    has_limit = state.features.overdue_objects and member.may_wait_locally
+    return not (has_limit and can_be_bound_without(member.missing))
 
 
 def requires_source_cluster(pods: EquivalenceKey) -> bool:

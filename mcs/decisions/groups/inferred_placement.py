@@ -28,6 +28,7 @@ import numpy as np
 
 from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.scale_up import may_scale_up
+from mcs.decisions.constraints.references import lacks_object_indefinitely
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
 from mcs.decisions.evaluation.small_clusters import TOO_SMALL
@@ -72,7 +73,7 @@ def place_inferred_group(
     # A member fits nowhere if an object that it references is missing in its source. Skip such
     # members, so that they do not block the rest of the group.
     proxies = [state.backlog.proxies[uid] for *_, uid in members.waiting]
-    proxies = [proxy for proxy in proxies if not proxy.missing]
+    proxies = [proxy for proxy in proxies if not lacks_object_indefinitely(state, proxy)]
     waiting = [state.backlog.queue.compute_equivalence_class(proxy) for proxy in proxies]
     expected = _list_expected_members(state, members, waiting[0]) if waiting else []
     recovery = state.groups.get_recovery(proxies[0].group_key) if proxies else None
