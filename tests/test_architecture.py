@@ -502,3 +502,34 @@ def test_tests_and_tools_poll_only_through_the_shared_polling_helper():
 )
 def test_the_architecture_check_detects_a_custom_polling_loop(source):
     assert find_waiters(source) == [1]
+
+
+DECODER, PATCHES, WRITER = "kubernetes.pod_state", "lifecycle.gate", "agent.pod_state_writer"
+# Admission sets the first marks and protects them, and the other two modules remove the marks
+# from the manifest that a target receives.
+MAY_NAME_MARKS = (
+    *("names", DECODER, PATCHES, WRITER),
+    *("admission.", "kubernetes.pods.proxy", "kubernetes.pods.user_pod"),
+)
+
+
+@pytest.mark.parametrize(
+    ("pattern", "allowed"),
+    [
+        (r"\.hold_label|\.placement_annotation|_waiting_mark\(", MAY_NAME_MARKS),
+        # The release of a proxy is part of a status patch, which the writer sends.
+        (r"\.proxy_finalizer", (*MAY_NAME_MARKS, "lifecycle.proxy_status", "install.uninstall")),
+        # These modules only separate the gates of other controllers from the gate of mcs.
+        (r"\bGATE\b", (*MAY_NAME_MARKS, "kubernetes.pods.constraints", "projections.proxy")),
+        (r"lifecycle\.gate import|lifecycle import .*\bgate\b", (WRITER,)),
+        # A hold is verified with a dry run, and the kubelet binds only pods that are not elected.
+        (
+            '"binding"',
+            (WRITER, "agent.local_wait.holds", "agent.virtual_nodes.kubelet", "testing."),
+        ),
+    ],
+)
+def test_one_module_decodes_the_marks_of_a_pod_and_one_module_changes_them(pattern, allowed):
+    users = (module_of(path) for path in FILES if re.search(pattern, path.read_text()))
+
+    assert [name for name in users if not name.removeprefix("mcs.").startswith(allowed)] == []

@@ -33,7 +33,13 @@ from mcs.kubernetes.objects.runtime_classes import parse_overhead
 from mcs.kubernetes.objects.task_results import list_task_result_dependencies
 from mcs.kubernetes.ownership import is_virtual_node
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pod_state import LOCAL_STATES, UNGATED_STATES, PodState, get_pod_state
+from mcs.kubernetes.pod_state import (
+    LOCAL_STATES,
+    UNGATED_STATES,
+    PodState,
+    find_fixed_target,
+    get_pod_state,
+)
 from mcs.kubernetes.pods.constraints import (
     extract_scheduling_constraints,
     list_non_mcs_scheduling_gates,
@@ -57,7 +63,7 @@ from mcs.kubernetes.status.delegate_start import (
     has_delegate_started,
 )
 from mcs.kubernetes.status.reported_status import build_reported_status
-from mcs.names import SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys, PlacementId, is_virtual_node_name
+from mcs.names import SCHEDULER_NAME, Keys, PlacementId
 from mcs.quantities import Resources, parse_all
 
 POOL_LABELS: Final = (
@@ -249,9 +255,7 @@ def _find_pinned_cluster(pod: Pod, keys: Keys) -> str:
     virtual node is pinned to the target of that node, because a binding cannot be changed.
     """
     annotations = pod.metadata.annotations or {}
-    if keys.placement_annotation in annotations and is_virtual_node_name(pod.spec.node_name):
-        return (pod.spec.node_name or "").removeprefix(VIRTUAL_NODE_PREFIX)
-    return annotations.get(keys.clustername_annotation, "").strip()
+    return find_fixed_target(pod, keys) or annotations.get(keys.clustername_annotation, "").strip()
 
 
 def check_observation_size(observation: object) -> str:

@@ -19,6 +19,7 @@ from mcs.names import (
     PLACEMENT,
     PROVIDER,
     SCHEDULER_NAME,
+    VIRTUAL_NODE_PREFIX,
     VIRTUAL_NODE_TAINT,
     Keys,
     PlacementId,
@@ -103,6 +104,13 @@ def find_local_placement(pod: Pod, keys: Keys) -> PlacementId | None:
     if not uid or uid != pod.metadata.uid:
         return None
     return format_placement_id(uid, int(attempt)) if attempt.isdecimal() else None
+
+
+def find_fixed_target(pod: Pod, keys: Keys) -> str:
+    """Return the target to whose virtual node a pod was bound after it had lost its gate, or ""."""
+    node, annotations = pod.spec.node_name or "", pod.metadata.annotations or {}
+    is_fixed = keys.placement_annotation in annotations and is_virtual_node_name(node)
+    return node.removeprefix(VIRTUAL_NODE_PREFIX) if is_fixed else ""
 
 
 def has_finalizer(pod: Pod, keys: Keys) -> bool:

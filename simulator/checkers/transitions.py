@@ -27,6 +27,7 @@ class _PodChange(NamedTuple):
     """A change of a stored pod, and the task whose request has caused it."""
 
     task: object
+    is_gone: bool
     before: Json
     after: Json
 
@@ -53,7 +54,9 @@ class TransitionChecker:
         """Remember the change of a source pod, until it is known whether an agent has made it."""
         annotations = pod.manifest["metadata"].get("annotations") or {}
         if pod.elected or pod.local or self._keys.elect_annotation in annotations:
-            change = _PodChange(asyncio.current_task(), before or pod.manifest, pod.manifest)
+            change = _PodChange(
+                asyncio.current_task(), pod.gone, before or pod.manifest, pod.manifest
+            )
             self._last_changes[pod.cluster, pod.namespace, pod.name] = change
 
     def check_write(self, process: str, cluster: str, request: Request) -> None:
@@ -64,11 +67,12 @@ class TransitionChecker:
         # A dry run or a repeated request changes nothing, so the last change is another client's.
         if change is None or change.task is not asyncio.current_task():
             return
-        old, new = msgspec.json.decode(msgspec.json.encode(change[1:]), type=tuple[Pod, Pod])
+        encoded = msgspec.json.encode((change.before, change.after))
+        old, new = msgspec.json.decode(encoded, type=tuple[Pod, Pod])
         before, after = get_pod_state(old, self._keys), get_pod_state(new, self._keys)
         action = self._infer_action(request, old, new)
         row = find_transition(before, action) if action else None
-        if row is not None and after is (row.after or before):
+        if row is not None and (change.is_gone or after is (row.after or before)):
             self.reached.add(describe_transition(row))
             return
         text = f"{process} changed pod {request.name} from {before} to {after} (action: {action})"
@@ -97,7 +101,8 @@ class TransitionChecker:
             return PodAction.PREPARE_BINDING
         if not (old.spec.node_name or old.metadata.deletion_timestamp or get_phase(old).ended):
             return PodAction.WAIT_LOCALLY
-        if old_hold != new_hold:
+        # A patch that removes the last finalizer deletes the pod without storing the change.
+        is_deleted = old.metadata.deletion_timestamp is not None
+        if old_hold and (is_deleted or not new_hold):
             return PodAction.END_HOLD
-        # The watch event for the removal of the last finalizer can show the unchanged pod.
-        return PodAction.RELEASE if finalizers or old.metadata.deletion_timestamp else None
+        return PodAction.RELEASE if finalizers or is_deleted else None
