@@ -30,6 +30,9 @@ class Workload:
         gate: The scheduling gate of another controller. See `stand_ins.py`.
         is_hardened: Whether the pod meets the Pod Security Standard `restricted`.
         rule: How the pod selects `rule_clusters`: `pin`, `In`, `NotIn` or `prefer`.
+        group: The pods' group: a `gang` of all replicas, a group of size `one`, or `inferred`.
+        late_object: The resource of an object that the pods read, but that does not exist at first.
+        late_trigger: When that object appears: `soon`, `later`, or once a pod is `bound`.
     """
 
     kind: str = "Pod"
@@ -52,6 +55,14 @@ class Workload:
     has_config_map: bool = False
     rule: str = ""
     rule_clusters: tuple[str, ...] = ()
+    group: str = ""
+    late_object: str = ""
+    late_trigger: str = ""
+
+    @property
+    def may_restart(self):
+        """Whether mcs may evict the pods, because they form a group that a controller replaces."""
+        return bool(self.group) and self.replicas > 1
 
     @property
     def allowed_clusters(self):

@@ -16,6 +16,7 @@ class Outcome:
         succeeded: The number of user's pods in the phase Succeeded.
         failed: The number of user's pods in the phase Failed.
         refusal: The error with which the API server refused the pod, if no pod exists.
+        evicted: The uids of the user's pods that mcs has evicted. The numbers exclude these pods.
     """
 
     runs: tuple[tuple[str, str], ...] = ()
@@ -23,6 +24,7 @@ class Outcome:
     succeeded: int = 0
     failed: int = 0
     refusal: str = ""
+    evicted: frozenset[str] = frozenset()
 
     @property
     def is_remote(self):
@@ -40,13 +42,16 @@ class Outcome:
 def summarize_pods(pods, refusal):
     """Return the outcome of a workload, given all pods that it has had in any cluster."""
     own = [pod for pod in pods if not pod.is_delegate]
+    evicted = frozenset(pod.owner_uid for pod in own if pod.is_evicted)
+    own = [pod for pod in own if not pod.is_evicted]
     runs = [(pod.owner_uid, pod.cluster) for pod in pods if pod.has_started and pod.has_real_node]
     return Outcome(
         runs=tuple(runs),
         started=sum(pod.has_started and pod.owner_uid in dict(runs) for pod in own),
         succeeded=sum(pod.phase == "Succeeded" for pod in own),
         failed=sum(pod.phase == "Failed" for pod in own),
-        refusal="" if own else refusal,
+        refusal="" if own or evicted else refusal,
+        evicted=evicted,
     )
 
 
@@ -59,13 +64,22 @@ def list_violations(workload, elected):
     ]
     starts = Counter(uid for uid, _ in elected.runs)
     violations += [f"a pod started {count} times" for count in starts.values() if count > 1]
-    if len(starts) > workload.replicas:
-        violations.append(f"{len(starts)} pods started for {workload.replicas} replicas")
+    if (kept := len(starts.keys() - elected.evicted)) > workload.replicas:
+        violations.append(f"{kept} pods started for {workload.replicas} replicas")
+    if elected.evicted and not workload.may_restart:
+        violations.append("a pod was evicted, although it has no group to restart")
     return violations
 
 
 def list_shortfalls(workload, plain, elected):
     """Return how the elected workload is worse off than the plain workload so far."""
+    clusters = {cluster for uid, cluster in elected.runs if uid not in elected.evicted}
+    # A group may be split while it moves, and may choose another cluster after its pods have ended.
+    if workload.group in {"gang", "one"} and workload.exit_code is None and len(clusters) > 1:
+        return [f"the group is split between {' and '.join(sorted(clusters))}"]
+    if workload.group and 0 < plain.started < workload.replicas:
+        # The source cannot run the whole group, so mcs may keep it waiting for another cluster.
+        return []
     if SOURCE not in workload.allowed_clusters:
         # The user has ruled out the only cluster in which the plain workload can run.
         return []

@@ -10,7 +10,7 @@ from tests.differential.workloads import format_class_name
 from tools.cluster.controlplane import Options
 from tools.federation import Federation
 
-POLICY = {"stuck-after": 5, "grow-within": 20, "backoff": 2, "backoff-max": 10}
+POLICY = {"stuck-after": 5, "grow-within": 20, "backoff": 2, "backoff-max": 10, "restart-after": 10}
 _CLIENT_QPS = 200
 # Setting up the cases takes most of the CPU time. With these flags, a node is usable as soon as it
 # is created, and a new namespace gets no ConfigMap with the CA certificate.

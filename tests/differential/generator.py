@@ -6,6 +6,7 @@ better than the source but cannot run the workload.
 """
 
 import random
+from dataclasses import replace
 
 from tests.differential.cases import BATCH_SIZE, CLUSTERS, SOURCE, Case, ClusterSetup, Workload
 
@@ -13,6 +14,9 @@ OUTAGES = ("agent-c1", "scheduler", "agent-c2", "")
 GATES = ("timed", "last", "selecting")
 WEBHOOKS = ("node-name", "scheduler-name", "selector", "toleration", "gate", "last-gate", "sidecar")
 POLICIES = ("team-label", "known-schedulers", "known-tolerations")
+GROUPS = ("gang", "one", "inferred")
+LATE_OBJECTS = ("secrets", "configmaps")
+LATE_TRIGGERS = ("soon", "later", "bound")
 MAX_DELAY_S = 20
 
 
@@ -36,12 +40,13 @@ def generate_case(seed, number):
     dice = Dice(f"{seed}/{number}")
     workload = _generate_workload(dice)
     clusters = {name: _generate_cluster(dice, workload, name == SOURCE) for name in CLUSTERS}
+    delay_s = dice.randint(0, MAX_DELAY_S)
     return Case(
         seed=seed,
         number=number,
-        workload=workload,
+        workload=_add_group_and_late_object(dice, workload),
         clusters=clusters,
-        delay_s=dice.randint(0, MAX_DELAY_S),
+        delay_s=delay_s,
         outage=OUTAGES[number // BATCH_SIZE % len(OUTAGES)],
     )
 
@@ -75,6 +80,16 @@ def _generate_workload(dice):
         has_config_map=dice.roll(0.15),
         rule=rule,
         rule_clusters=_generate_rule_clusters(dice, rule),
+    )
+
+
+def _add_group_and_late_object(dice, workload):
+    late_object = dice.pick(0.15, *LATE_OBJECTS)
+    return replace(
+        workload,
+        group=dice.pick(0.55 if workload.replicas > 1 else 0.1, *GROUPS),
+        late_object=late_object,
+        late_trigger=late_object and dice.choice(LATE_TRIGGERS),
     )
 
 

@@ -17,6 +17,7 @@ class WatchedPod:
     manifest: dict = field(default_factory=dict)
     has_started: bool = False
     is_gone: bool = False
+    is_evicted: bool = False
 
     @property
     def name(self):
@@ -97,6 +98,7 @@ class PodHistory(PodRecorder):
         metadata = item["metadata"]
         pod = self._pods[metadata["namespace"]].setdefault(metadata["uid"], WatchedPod(cluster))
         pod.manifest, pod.is_gone = item, is_gone
+        pod.is_evicted |= any(c.get("reason") == "EvictionByEvictionAPI" for c in pod.conditions)
         pod.has_started |= any(
             state.get("startedAt")
             for container in item["status"].get("containerStatuses", ())

@@ -18,11 +18,12 @@ from tests.differential.case_setup import (
 from tests.differential.cases import SOURCE, Case, Variant
 from tests.differential.comparison import Outcome, list_shortfalls, list_violations, summarize_pods
 from tests.differential.federation import DifferentialFederation
-from tests.differential.generator import MAX_DELAY_S
+from tests.differential.generator import LATE_OBJECTS, MAX_DELAY_S
 from tests.differential.pod_history import PodHistory
 from tests.differential.stand_ins import StandIns
 from tests.differential.workloads import (
     KEYS,
+    LATE_NAME,
     NAME,
     build_pod,
     build_workload,
@@ -289,6 +290,8 @@ async def list_leftovers(federation):
             paths = ["/api/v1/pods?labelSelector=app", f"/apis/{KEYS.domain}/v1/delegatesets"]
             if cluster != SOURCE:
                 paths.append(f"/api/v1/configmaps?fieldSelector=metadata.name={NAME}")
+                late = f"fieldSelector=metadata.name={LATE_NAME}"
+                paths += [f"/api/v1/{resource}?{late}" for resource in LATE_OBJECTS]
             for path in paths:
                 namespaces = [item["metadata"]["namespace"] for item in await plane.api.items(path)]
                 leftovers.extend(f"{cluster}: {path} in {name}" for name in namespaces)

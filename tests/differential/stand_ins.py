@@ -5,16 +5,20 @@
   selector, as Kueue does.
 - An autoscaler adds one node at a time while a pod is unschedulable, up to a maximum.
 - A kubelet rejects every pod.
+- An operator creates a Secret or ConfigMap in the source after a delay. It can instead wait until
+  a pod has a node in the source, as the Secrets Store CSI driver does.
 """
 
 import time
 
 from tests.differential.case_setup import ignore_status
+from tests.differential.cases import SOURCE
 from tests.differential.nodes import build_case_node, get_max_nodes
-from tests.differential.workloads import GATE_PREFIX, SSD_LABELS
+from tests.differential.workloads import GATE_PREFIX, LATE_NAME, SSD_LABELS
 
 GATE_DELAY_S = 2.0
 BOOT_S = 3.0
+LATE_DELAYS_S = {"soon": 4.0, "later": 25.0}
 _REJECTION = {
     "phase": "Failed",
     "reason": "SysctlForbidden",
@@ -31,6 +35,7 @@ class StandIns:
         self._nodes = self._setup.nodes
         self._boot_ends_s = None
         self._first_seen_s = {}
+        self._late_object = variant.case.workload.late_object if cluster == SOURCE else ""
 
     @property
     def is_scaling_up(self):
@@ -47,6 +52,16 @@ class StandIns:
                     await self._api.merge(f"{pod.path}/status", {"status": _REJECTION})
         if self._setup.autoscaler not in {"", "broken"}:
             await self._scale_up(pods)
+        if self._late_object and pods and self._is_late_object_due(pods):
+            path = f"/api/v1/namespaces/{self._variant.namespace}/{self._late_object}"
+            await self._api.create(path, {"metadata": {"name": LATE_NAME}})
+            self._late_object = ""
+
+    def _is_late_object_due(self, pods):
+        trigger = self._variant.case.workload.late_trigger
+        if trigger == "bound":
+            return any(pod.has_real_node for pod in pods)
+        return time.monotonic() - min(self._first_seen_s.values()) >= LATE_DELAYS_S[trigger]
 
     async def _remove_gates(self, pod):
         metadata, now_s = pod.manifest["metadata"], time.monotonic()

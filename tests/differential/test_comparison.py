@@ -92,3 +92,21 @@ def test_a_pod_that_starts_both_locally_and_remotely_is_a_difference():
     pods = [build_started_pod("c1", "a", "node"), build_started_pod("c2", "d", "node", "a")]
 
     assert list_violations(Workload(), summarize_pods(pods, "")) == ["a pod started 2 times"]
+
+
+@pytest.mark.parametrize("group", ["gang", "one", "inferred"])
+def test_a_group_must_start_if_all_plain_pods_start(group):
+    workload = Workload(group=group, replicas=2)
+
+    assert list_shortfalls(workload, TWO, REMOTE)
+    assert not list_shortfalls(workload, LOCAL, PENDING)
+    assert bool(list_shortfalls(workload, TWO, TWO)) == (group != "inferred")
+
+
+def test_only_a_group_may_restart_in_another_cluster():
+    runs = (("a", "c1"), ("b", "c2"), ("c", "c2"))
+    restarted = Outcome(runs=runs, started=2, evicted=frozenset("a"))
+    gang = Workload(group="gang", replicas=2)
+
+    assert list_violations(gang, restarted) == list_shortfalls(gang, TWO, restarted) == []
+    assert list_violations(Workload(replicas=2), restarted)

@@ -16,7 +16,16 @@ from tests.differential.cases import (
     Workload,
     list_features,
 )
-from tests.differential.generator import GATES, OUTAGES, POLICIES, WEBHOOKS, generate_case
+from tests.differential.generator import (
+    GATES,
+    GROUPS,
+    LATE_OBJECTS,
+    LATE_TRIGGERS,
+    OUTAGES,
+    POLICIES,
+    WEBHOOKS,
+    generate_case,
+)
 from tests.differential.workloads import KEYS, build_pod
 
 CASES = [generate_case(1, number) for number in range(300)]
@@ -74,6 +83,14 @@ def test_every_kind_gate_rule_and_outage_occurs():
     assert {case.outage for case in CASES} == set(OUTAGES)
 
 
+def test_every_kind_of_group_and_of_late_object_occurs():
+    groups = {(each.group, each.kind) for each in WORKLOADS if each.may_restart}
+    late = {(each.late_object, each.late_trigger) for each in WORKLOADS if each.late_object}
+
+    assert groups == set(itertools.product(GROUPS, ("Job", "Deployment")))
+    assert late == set(itertools.product(LATE_OBJECTS, LATE_TRIGGERS))
+
+
 def test_every_pair_of_workload_features_occurs_together():
     names = [field.name for field in fields(Workload)]
 
@@ -88,5 +105,6 @@ def test_the_plain_and_the_elected_pod_differ_only_in_the_annotations_of_mcs():
         annotations = elected["metadata"]["annotations"]
 
         assert annotations.pop(KEYS.elect_annotation) == ""
-        annotations.pop(KEYS.clustername_annotation, None)
+        for key in KEYS.clustername_annotation, KEYS.group_annotation, KEYS.group_size_annotation:
+            annotations.pop(key, None)
         assert str(elected).replace("elected-", "plain-") == str(plain)

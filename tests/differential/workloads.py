@@ -5,6 +5,7 @@ from mcs.names import Keys
 
 KEYS = Keys()
 NAME = "workload"
+LATE_NAME = "late"
 APP_LABELS = {"app": NAME}
 CASE_KEY = "example.com/case"
 """The key of the node label and the taint that reserve nodes for one namespace."""
@@ -47,7 +48,8 @@ def build_workload(variant):
         return build_pod(variant)
     replicas = workload.replicas
     if workload.kind == "Job":
-        spec = {"parallelism": replicas, "completions": replicas, "backoffLimit": 0}
+        retries = 20 if workload.may_restart else 0
+        spec = {"parallelism": replicas, "completions": replicas, "backoffLimit": retries}
     else:
         spec = {"replicas": replicas, "selector": {"matchLabels": APP_LABELS}}
     return {"metadata": {"name": NAME}, "spec": {**spec, "template": template}}
@@ -71,7 +73,11 @@ def _build_template(variant):
         annotations[KEYS.elect_annotation] = ""
         if workload.rule == "pin":
             annotations[KEYS.clustername_annotation] = workload.rule_clusters[0]
+        if size := {"gang": workload.replicas, "one": 1}.get(workload.group):
+            annotations |= {KEYS.group_annotation: NAME, KEYS.group_size_annotation: str(size)}
     labels = APP_LABELS | ({"team": "research"} if workload.has_team_label else {})
+    if (workload.group, workload.kind) == ("inferred", "Deployment"):
+        labels["dask.org/cluster-name"] = NAME
     return {
         "metadata": {"labels": labels, "annotations": annotations},
         "spec": _build_spec(workload, variant.namespace),
@@ -86,6 +92,8 @@ def _build_spec(workload, namespace):
         "nodeSelector": {CASE_KEY: namespace} | (SSD_LABELS if workload.ssd == "selector" else {}),
         "tolerations": [build_case_toleration(namespace)],
     }
+    if workload.group == "inferred":
+        spec["subdomain"] = NAME
     if workload.tolerates_dedicated:
         spec["tolerations"].append({"key": DEDICATED_KEY, "operator": "Exists"})
     if affinity := _build_affinity(workload):
@@ -116,6 +124,9 @@ def _build_container(workload):
         container["securityContext"] = HARDENED
     if workload.has_config_map:
         container["envFrom"] = [{"configMapRef": {"name": NAME}}]
+    if workload.late_object:
+        reference = "secretRef" if workload.late_object == "secrets" else "configMapRef"
+        container.setdefault("envFrom", []).append({reference: {"name": LATE_NAME}})
     return container
 
 
