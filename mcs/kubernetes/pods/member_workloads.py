@@ -71,6 +71,6 @@ def _is_always_replaced(pod: Pod) -> bool:
         # KubeRay does not recreate a head that runs the submitter of its RayJob as a sidecar.
         return all(container.name != _RAY_SUBMITTER for container in pod.spec.containers)
     if owner.api_version.startswith("kubeflow.org/"):
-        # An MPIJob fails when it loses a worker, and so does a job whose pods never restart.
+        # A lost worker can fail the launcher of an MPIJob, or a job whose pods never restart.
         return owner.kind != "MPIJob" and policy != "Never"
     return policy == "Always"
