@@ -196,7 +196,7 @@ def observe_proxy(
         # A local pod that is bound to a node will never be placed again. Report only its requests
         # and constraints, and skip the fields that are needed only to choose a cluster. A member of
         # a group is reported in full, because the scheduler may have to plan for its replacement.
-        if state is PodState.LOCAL and (identity.group is None or ended):
+        if state is PodState.LOCAL and (pod.origin is None or ended):
             requests, node_constraints = (
                 compute_pod_requests(pod.spec),
                 extract_scheduling_constraints(pod.spec),

@@ -129,6 +129,14 @@ def is_former_proxy(pod: Pod, keys: Keys) -> bool:
     return has_finalizer(pod, keys) or (keys.creator_annotation in annotations and not is_adoptable)
 
 
+def find_keys_of_placement(pod: Pod) -> Keys | None:
+    """Return the keys whose placement annotation a pod has, for code that has no settings."""
+    for key in pod.metadata.annotations or ():
+        if key.endswith(f"/{PLACEMENT}"):
+            return Keys(key.rpartition("/")[0])
+    return None
+
+
 def may_need_delegate(pod: Pod) -> bool:
     """Return whether a pod is a proxy or is placed locally, under any annotation domain."""
     if _is_gated(pod) or (_is_routed_to_mcs(pod) and _tolerates_as_proxy(pod)):

@@ -399,29 +399,16 @@ class ProxyTable:
 
 
 def _copy_member_details(previous: Proxy, proxy: Proxy) -> None:
-    """Keep the details that the short report of a local pod omits, if the pod is in a group.
+    """Keep the details of a group member that its agent stops reporting once the pod is local.
 
-    The scheduler needs these details to check whether the whole group fits in another cluster.
+    The agent then omits the digest, and does not turn ResourceClaimTemplates into requests.
     """
-    group = proxy.group or previous.group
-    if group is None:
-        return
-    if proxy.group is None:
-        # The group was inferred from environment variables, which the agent no longer has. The
-        # agent therefore does not follow the retries of the pod's workload either.
-        proxy.group = msgspec.structs.replace(group, retries=0)
-    elif (known := previous.group) is not None and known.inferred == group.inferred:
-        proxy.group = msgspec.structs.replace(
-            group,
-            name=known.name,
-            conflict=known.conflict,
-            expected_requests=known.expected_requests,
-            expected=group.expected or known.expected,
-            elastic=group.elastic or known.elastic,
+    if proxy.group is not None and previous.digest:
+        proxy.digest, proxy.requests, proxy.needs = (
+            previous.digest,
+            previous.requests,
+            previous.needs,
         )
-    proxy.digest, proxy.gates, proxy.pinned_to = previous.digest, previous.gates, previous.pinned_to
-    proxy.requests, proxy.constraints = previous.requests, previous.constraints
-    proxy.needs = previous.needs
 
 
 def _copy_scheduler_fields(previous: Proxy, proxy: Proxy) -> None:

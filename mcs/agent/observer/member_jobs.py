@@ -70,9 +70,6 @@ class MemberJobTracker:
     def complete_group(self, pod: Pod, group: Group | None) -> Group | None:
         """Return a pod's group with the facts from its Job, if any, and keep polling that Job."""
         uid, known = pod.metadata.uid, self._members.get(pod.metadata.uid)
-        if group is None and known is not None and pod.origin is None:
-            # The environment variables from which the group was inferred are no longer cached.
-            group = known.group
         owner = _find_owner(pod.metadata, JOBS) if group is not None else None
         if group is None or owner is None or get_phase(pod).ended:
             self.forget(uid)

@@ -50,7 +50,9 @@ class Source(Target):
         await self.settled()
         await self.clock.advance(delay_s)
         await self.settled()
-        return self.published("proxy", ProxyObserved)[-1].group
+        newest = self.published("proxy", ProxyObserved)[-1]
+        assert (newest.problem, newest.requests) == ("", {"cpu": 200})
+        return newest.group
 
 
 @pytest.mark.parametrize("is_local", [False, True])

@@ -145,3 +145,16 @@ def test_the_settings_of_a_spark_driver_describe_its_executors(settings, count, 
 )
 def test_invalid_spark_settings_give_no_estimate(settings):
     assert estimate(**settings) is None
+
+
+@pytest.mark.parametrize("leader", ["chief", "localhost"])
+def test_a_running_local_pod_keeps_its_spec_and_its_group_only_if_it_is_a_member(leader):
+    env = [{"name": "MASTER_ADDR", "value": leader}]
+    metadata = {"uid": "u1", "annotations": {KEYS.placement_annotation: "u1.1"}}
+    spec = {"nodeName": "n1", "containers": [{"name": "main", "env": env}]}
+
+    pod = decode_pod(json.dumps({"metadata": metadata, "spec": spec}).encode())
+
+    observed = observe_proxy(pod, KEYS)
+    assert (observed.group, observed.problem, observed.digest) == (observe_group(env=env), "", "")
+    assert (pod.origin is not None) == (leader == "chief")
