@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mcs.events.observations import DelegateObserved, End, Phase
-from mcs.kubernetes.kinds import Pod
+from mcs.kubernetes.kinds import Condition, Pod
 from mcs.kubernetes.observations import observe_delegate
 from mcs.lifecycle import proxy_status
 from mcs.names import Keys
@@ -435,3 +435,17 @@ def test_proxy_status_patches_converge_and_never_return_to_an_earlier_phase(
     assert bound or new in {old, Phase.PENDING} or new.ended
     again = proxy_status.build_release_patch(as_pod(made), KEYS, at=AT, delegate=delegate(**after))
     assert Phase(patched(made, again, Patch.STRATEGIC)["status"]["phase"]).ended
+
+
+def test_an_unreachable_delegate_is_not_shown_as_ready():
+    unready = Condition(type="Ready", status="False", reason="Unreachable")
+    shown = show(proxy(), delegate(conditions=[condition("Ready", "True")]), unready=unready)
+
+    assert "Unreachable" in [each.get("reason") for each in shown["status"]["conditions"]]
+
+
+def test_an_outdated_node_address_is_replaced_only_together_with_other_changes():
+    shown = show(proxy(), delegate(), host_ip="10.0.0.1")
+
+    assert show(shown, delegate(), host_ip="10.0.0.2") == shown
+    assert show(shown, delegate("Failed"), host_ip="10.0.0.2")["status"]["hostIP"] == "10.0.0.2"

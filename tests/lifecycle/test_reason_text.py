@@ -11,7 +11,13 @@ from mcs.events.decisions import (
     Insufficient,
     TerminationCause,
 )
-from mcs.lifecycle.reason_text import format_deferral, format_reason, format_verdict
+from mcs.events.forecasts import Forecast, NoForecastCause
+from mcs.lifecycle.reason_text import (
+    format_deferral,
+    format_forecast,
+    format_reason,
+    format_verdict,
+)
 from tests.decisions.placements import deferred
 from tests.log_builder import excluded
 
@@ -84,3 +90,16 @@ def test_a_deferral_gives_the_reason_of_each_cluster_in_order_of_names():
 )
 def test_a_pod_deferred_because_of_its_group_shows_only_the_groups_reason(group, words):
     assert format_deferral(deferred(group=group)) == words
+
+
+@pytest.mark.parametrize(
+    ("forecast", "text"),
+    [
+        (Forecast(likely_s=41, within_s=601), "about 50 s, within 11 min"),
+        (Forecast(likely_s=1201, within_s=7201), "about 25 min, within 3 h"),
+        (Forecast(likely_s=200_000), "about 3 days, or much later"),
+        (Forecast(cause=NoForecastCause.CANNOT_START), "would not start"),
+    ],
+)
+def test_a_forecast_is_rounded_up(forecast, text):
+    assert text in format_forecast(forecast)

@@ -5,6 +5,7 @@ import pytest
 
 from mcs.errors import AlreadyExists, Busy, Conflict, Forbidden, Invalid, NotFound, Unreachable
 from mcs.kubernetes.kinds import Metadata, Namespace
+from mcs.lifecycle import rejections
 from mcs.lifecycle.rejections import check_namespace, reject_for_error, reject_name_taken
 from mcs.projections.placement import Placement
 
@@ -78,3 +79,18 @@ def test_a_namespace_rejects_remote_pods_from_sources_that_its_labels_do_not_all
 
 def test_a_placement_is_rejected_if_another_pod_already_has_the_name_of_its_delegate():
     assert reject_name_taken(PLACEMENT).reason == "NameTaken"
+
+
+@pytest.mark.parametrize(
+    ("error", "is_definite", "has_answered"),
+    [
+        (Forbidden("no"), True, True),
+        (Unreachable("failed calling webhook", code=500), True, True),
+        (Unreachable("failed calling webhook", code=504), False, True),
+        (Unreachable("etcd is full", code=500), False, True),
+        (Unreachable("timeout"), False, False),
+    ],
+)
+def test_only_some_errors_prove_that_no_delegate_was_stored(error, is_definite, has_answered):
+    assert rejections.is_definite_create_failure(error) is is_definite
+    assert (rejections.format_creation_error(error) == error.message) is has_answered

@@ -7,7 +7,7 @@ from mcs.lifecycle import gate
 from mcs.lifecycle.transitions import TRANSITIONS
 from simulator.checkers.transitions import describe_transition
 from simulator.cluster_plan import ClusterPlan
-from simulator.plan import Burst, CordonNode, DeletePod, Gang, Pause, SlowDelivery
+from simulator.plan import Burst, CordonNode, DeletePod, Gang, Pause
 from simulator.plan_generator import FIRST_HIDDEN_RULES_SEED, generate_plan
 from simulator.runner import run
 from tests.simulator.plans import FAULT_FREE_PLAN
@@ -17,7 +17,11 @@ CLUSTERS = (ClusterPlan(name="c1", nodes=(4000,)), ClusterPlan(name="c2", nodes=
 PLAN = replace(FAULT_FREE_PLAN, clusters=CLUSTERS, fault_phase_s=70)
 # The agent receives the local placement only after the node was cordoned, so the pod is stuck.
 CORDON = CordonNode(at_s=6.5, cluster="c1", number=0, for_s=60)
-SLOW = replace(PLAN, faults=(SlowDelivery(at_s=4.9, process="agent-c1-1", for_s=2, delay_s=8),))
+PAUSES = (
+    Pause(at_s=4.9, process="scheduler-1", for_s=2),
+    Pause(at_s=6, process="agent-c1-1", for_s=3),
+)
+SLOW = replace(PLAN, faults=PAUSES)
 RARE_SITUATIONS = (
     replace(SLOW, workload=(Gang(**POD, count=1, size=1, run_s=1), CORDON)),
     replace(SLOW, workload=(Burst(**POD, count=1, run_s=1), CORDON), schema=6),
