@@ -11,6 +11,7 @@ from typing import Final
 
 from mcs.admission.agent_policies import COPIES_ROLE
 from mcs.admission.registration import WEBHOOK
+from mcs.deployment.namespace_permissions import NAMESPACE_PERMISSIONS
 from mcs.deployment.permissions import (
     ADMISSION_GROUP,
     AGENT_APP,
@@ -34,7 +35,7 @@ from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE, TASK_RESULTS
 from mcs.kubernetes.objects.tenancy import get_tenancy_policy_kind
 from mcs.kubernetes.pods.delegate_sets import get_delegate_set_kind
-from mcs.names import EXEC_ROLE, Keys
+from mcs.names import Keys
 from mcs.networking.gateway_slices import ENDPOINT_SLICES
 from mcs.settings import SOURCE, TARGET
 
@@ -459,34 +460,6 @@ PERMISSIONS: Final = (
         group=COORDINATION_GROUP,
         roles=[SOURCE],
     ),
-)
-
-NAMESPACE_PERMISSIONS: Final = tuple(
-    Permission(
-        *(PermissionScope.CLUSTER, resources, verbs, reason),
-        limited_by="" if verbs == ["bind"] else "mcs-agent-namespaces, mcs-agent-templates",
-        group=group,
-        names=[EXEC_ROLE] if verbs == ["bind"] else (),
-        roles=[TARGET],
-    )
-    for group, resources, verbs, reason in (
-        (
-            *("", ["namespaces"], ["create", "delete"]),
-            "create the namespaces that the TenancyPolicy allows, and delete them when empty",
-        ),
-        (
-            *("", ["resourcequotas", "limitranges"], ["create"]),
-            "create the ResourceQuota and the LimitRange of such a namespace",
-        ),
-        (
-            *("networking.k8s.io", ["networkpolicies"], ["create"]),
-            "create the NetworkPolicy of such a namespace",
-        ),
-        (
-            *(RBAC_GROUP, ["clusterroles"], ["bind"]),
-            "allow kubectl exec in such a namespace, if its template does",
-        ),
-    )
 )
 
 
