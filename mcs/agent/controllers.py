@@ -17,6 +17,7 @@ from mcs.agent.copies.shared_services import ServiceCopyController, ServiceReque
 from mcs.agent.executor.executor import PlacementExecutor
 from mcs.agent.feedback.feedback import ProxyFeedbackController
 from mcs.agent.feedback.gang_evictions import GangEvictor
+from mcs.agent.feedback.group_events import GroupStateReporter
 from mcs.agent.identity.issuer import TokenIssuer
 from mcs.agent.identity.messages import TOKENS_TOPIC
 from mcs.agent.local_wait.controller import LocalWaitController
@@ -63,15 +64,18 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     services = ServiceRequestHandler(context, feedback.ledger, feedback.services, feedback.ready)
     tokens = TokenIssuer(context, feedback.ledger, feedback.ready)
     gangs = GangEvictor(context, feedback.ledger, feedback.ready)
+    groups = GroupStateReporter(context, feedback.ledger, feedback.ready)
     warner = ClosedServiceWarner(context, feedback.ledger, feedback.ready)
     feedback.subscribe(warner.on_ledger_changed)
     feedback.subscribe(manifests.on_ledger_changed)
     feedback.subscribe(gangs.on_ledger_changed)
+    feedback.subscribe(groups.on_ledger_changed)
     async with EndlessTaskGroup() as tasks:
         tasks.create_task(feedback.run())
         tasks.create_task(local_wait.run())
         tasks.create_task(ProxyEvictor(context).run())
         tasks.create_task(gangs.run())
+        tasks.create_task(groups.run())
         tasks.create_task(warner.run())
         tasks.create_task(context.sealed.answer(TOPIC, originals.handle_request))
         tasks.create_task(context.sealed.answer(TOKENS_TOPIC, tokens.handle_request))

@@ -14,11 +14,13 @@ class NoForecastCause(StrEnum):
         CANNOT_START: The pod would not be placed even if no other pod were running.
         UNPREDICTABLE_PODS: The pod needs the capacity of services or of unmanaged pods.
         TOO_FAR_AHEAD: Other pods came first for as long as the simulations ran.
+        WAITS_FOR_GROUP: The pod cannot start until the running members of its group have left.
     """
 
     CANNOT_START = "cannot-start"
     UNPREDICTABLE_PODS = "unpredictable-pods"
     TOO_FAR_AHEAD = "too-far-ahead"
+    WAITS_FOR_GROUP = "waits-for-group"
 
 
 class Forecast(msgspec.Struct, frozen=True, kw_only=True):

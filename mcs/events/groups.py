@@ -28,6 +28,7 @@ class Group(EventPart, frozen=True, kw_only=True):
         parent: The UID of the remote pod that owns this member, and whose cluster it follows.
         workload: The object that manages this member, as kubectl names it, such as `job/training`
             or `deployment/web`. It is "" for a bare pod.
+        job_set: The name of the JobSet that manages the member's Job, if there is one.
         revision: The version of the pod template, if the workload replaces its pods in rollouts.
         retries: How many more pods of the workload can be evicted, and are certain to be replaced.
         elastic: Whether the workload keeps working while members are missing, as Ray and Spark do.
@@ -44,6 +45,7 @@ class Group(EventPart, frozen=True, kw_only=True):
     expected_requests: SinceSchema8[dict[str, Count]] = {}
     parent: SinceSchema8[str] = ""
     workload: SinceSchema13[str] = ""
+    job_set: SinceSchema13[str] = ""
     revision: SinceSchema13[str] = ""
     retries: SinceSchema13[Count] = 0
     elastic: SinceSchema13[bool] = False
@@ -125,6 +127,20 @@ class GroupObstacle(StrEnum):
     EVICTION_DENIED = "eviction-denied"
 
 
+class ManualRestart(EventPart, frozen=True, kw_only=True):
+    """The objects with which a person can restart the running members of a group.
+
+    Attributes:
+        jobs: The Jobs and JobSets to suspend and resume, as kubectl names them.
+        pods: The names of the members to delete, which belong to no Job.
+        are_replaced: Whether controllers are certain to replace all of `pods`.
+    """
+
+    jobs: tuple[str, ...] = ()
+    pods: tuple[str, ...] = ()
+    are_replaced: bool = True
+
+
 class GroupRecovery(EventPart, frozen=True, kw_only=True):
     """The progress of a group that runs only in part.
 
@@ -132,16 +148,15 @@ class GroupRecovery(EventPart, frozen=True, kw_only=True):
         state: `DEGRADED`, `BLOCKED`, `RESTARTING` or `MOVING`.
         target: The cluster that can run the whole group, if there is one.
         obstacle: The reason why a person has to act, if that is the case.
-        pods: The names of the first members that are in the way, if there is an obstacle.
-        count: The number of members that have to leave their cluster.
-        workload: The `Group.workload` that the obstacle concerns.
+        restart: What a person has to restart. It is None without an obstacle, and if the names are
+            too long for a pod's condition.
+        limit_s: The time for which a degraded group may run in part before mcs plans a restart.
         is_overdue: Whether a degraded group has passed its time limit, and fits nowhere else.
     """
 
     state: GroupState
     target: str = ""
     obstacle: GroupObstacle | None = None
-    pods: tuple[str, ...] = ()
-    count: Count = 0
-    workload: str = ""
+    restart: ManualRestart | None = None
+    limit_s: Count = 0
     is_overdue: bool = False

@@ -7,6 +7,7 @@ from typing import Final
 
 from mcs.events.decisions import Excluded, Exclusion, Insufficient, PodDeferred, Verdict
 from mcs.kubernetes.status.scheduled_condition import WAITING_FOR_DELEGATE, build_waiting_condition
+from mcs.lifecycle.group_text import format_recovery
 from mcs.lifecycle.proxy_reconciler import ProxyView, ShowWaitReason
 from mcs.lifecycle.reason_text import RESERVED_NOTE, format_verdict
 from mcs.lifecycle.user_messages import NO_DECISION_MESSAGE
@@ -19,6 +20,7 @@ class MessageChange(Enum):
 
     Attributes:
         NEW_STATE: The pod shows no reason yet, or an attempt to start it has made progress.
+        GROUP_STATE: The pod's group has a new state, which another member shows at once.
         AGENT_RESTART: The new message says that a cluster's agent has stopped, or that its capacity
             is unknown. Both happen briefly whenever an agent restarts.
         RESERVATION_NOTE: The old message is still true, and lacks only the note on reserved nodes.
@@ -26,6 +28,7 @@ class MessageChange(Enum):
     """
 
     NEW_STATE = auto()
+    GROUP_STATE = auto()
     AGENT_RESTART = auto()
     RESERVATION_NOTE = auto()
     OTHER = auto()
@@ -41,6 +44,11 @@ def classify_change(view: ProxyView, step: ShowWaitReason) -> MessageChange:
     shown = messages.get((wanted.type, wanted.status, wanted.reason))
     if not shown or shown == NO_DECISION_MESSAGE or step.reason == WAITING_FOR_DELEGATE:
         return MessageChange.NEW_STATE
+    if (deferred := view.deferred) is not None and deferred.recovery is not None:
+        pod = view.proxy.metadata
+        if format_recovery(deferred.recovery, pod.namespace, pod.name) not in shown:
+            # A group can have thousands of waiting members, so most stay within the rate limit.
+            return MessageChange.NEW_STATE if deferred.uid == pod.uid else MessageChange.GROUP_STATE
     for cluster, verdict in view.deferred.reasons.items() if view.deferred else ():
         if isinstance(verdict, Excluded) and verdict.reason in _RESTARTING:
             text = f" {cluster}: {format_verdict(verdict)}"
@@ -57,6 +65,8 @@ def extract_causes(deferred: PodDeferred) -> frozenset[object]:
 
     The details are the lacking resource, reserved nodes, and which cluster has which verdict.
     """
+    if deferred.recovery is not None and deferred.recovery.target:
+        return frozenset({deferred.recovery})
     if deferred.group is not None:
         return frozenset({deferred.group})
     return frozenset(map(_extract_cause, deferred.reasons.values()))

@@ -314,7 +314,11 @@ def _explain(view: ProxyView) -> tuple[ProxyStep, ...]:
         # Put the forecast of the start time before the reasons why the pod is waiting. A long
         # message is truncated at its end, and the forecast must remain visible.
         parts += [view.expected] if view.expected else []
-        parts.append(format_deferral(view.deferred))
+        parts.append(format_deferral(view.deferred, view.proxy.metadata.name))
+        # Only the group's restart or a person ends this wait, so a forecast is out of date. An
+        # earlier rejection could push the end of the command out of the message.
+        if view.deferred.recovery is not None and view.deferred.recovery.target:
+            del parts[:-1]
     if view.ignored:
         parts.append(user_messages.NO_DECISION_MESSAGE)
     return (ShowWaitReason(reason, "; ".join(parts)),) if parts else ()

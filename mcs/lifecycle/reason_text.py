@@ -25,7 +25,7 @@ from mcs.events.decisions import (
 from mcs.events.forecasts import Forecast, NoForecastCause
 from mcs.events.node_pools import NodePoolObserved
 from mcs.kubernetes.pods.source_features import SOURCE_FEATURE, describe_feature
-from mcs.lifecycle.group_text import format_recovery
+from mcs.lifecycle.group_text import format_recovery, format_why_command
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
 NO_FORECAST: Final = "starts at an unknown time: too few earlier runs of the current workloads"
@@ -42,6 +42,7 @@ _NO_FORECAST_TEXTS: Final = {
         "starts at an unknown time: waits for Deployments or pods that mcs does not manage"
     ),
     NoForecastCause.TOO_FAR_AHEAD: "starts at an unknown time: too many other pods come first",
+    NoForecastCause.WAITS_FOR_GROUP: "has no expected start while its group runs only in part",
 }
 
 _REMEDIES: Final = {
@@ -109,15 +110,22 @@ def format_verdict(verdict: Verdict) -> str:
             feature := _FEATURE_DETAIL.match(detail)
         ):
             return f"the pod {describe_feature(feature[1])}"
-        case Excluded(reason=Exclusion.GROUP_ELSEWHERE, detail=""):
-            return "cannot run the other pods of its group"
-        case Excluded(reason=reason, detail=detail):
-            words = f"{format_reason(reason)} ({detail})" if detail else format_reason(reason)
-            return f"{words}: {_REMEDIES[reason].format(detail)}" if reason in _REMEDIES else words
+        case Excluded():
+            return _format_exclusion(verdict)
         case GroupTooLarge(reserved=reserved):
             return f"not enough capacity for the whole group{RESERVED_NOTE if reserved else ''}"
         case _:
             assert_never(verdict)
+
+
+def _format_exclusion(verdict: Excluded) -> str:
+    reason, detail = verdict.reason, verdict.detail
+    if reason is Exclusion.GROUP_ELSEWHERE and not detail:
+        return "cannot run the other pods of its group"
+    if reason is Exclusion.GROUP_ELSEWHERE and verdict.is_firm:
+        return f"its group waits for cluster {detail}"
+    words = f"{format_reason(reason)} ({detail})" if detail else format_reason(reason)
+    return f"{words}: {_REMEDIES[reason].format(detail)}" if reason in _REMEDIES else words
 
 
 def format_group_verdict(verdict: GroupVerdict) -> str:
@@ -141,15 +149,24 @@ def sort_by_relevance(reasons: Mapping[str, Verdict]) -> list[str]:
     return sorted(reasons, key=lambda name: (is_excluded_by_pin(name), name))
 
 
-def format_deferral(event: PodDeferred) -> str:
+def format_deferral(event: PodDeferred, pod: str = "") -> str:
     """Describe why a pod waits, by listing each cluster's verdict.
 
     If the pod's whole group waits, the reason for that is given instead.
 
     Clusters that the pod's pin excludes come last, because long messages are truncated.
+    `pod` is the name of the pod, if the deferral names another pod of the same class.
     """
-    if event.recovery is not None and event.recovery.target:
-        return f"its group {format_recovery(event.recovery, event.namespace)}"
+    pod, reasons = pod or event.name, _format_reasons(event)
+    if isinstance(event.group, GroupIncomplete):
+        reasons += f". If no more pods appear, run `{format_why_command(event.namespace, pod)}`"
+    if event.recovery is None:
+        return reasons
+    progress = f"its group {format_recovery(event.recovery, event.namespace, pod)}"
+    return progress if event.recovery.target else f"{progress}; {reasons}"
+
+
+def _format_reasons(event: PodDeferred) -> str:
     if event.group is not None:
         return format_group_verdict(event.group)
     if not event.reasons:

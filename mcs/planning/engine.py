@@ -103,9 +103,10 @@ def create_empty_federation(clusters: Sequence[ClusterDefinition], policy: Polic
 
 
 def remove_policy_limits(policy: Policy) -> Policy:
-    """Return the policy with cycle size limits, compaction and the heartbeat timeout turned off.
+    """Return the policy without cycle size limits, compaction, heartbeat timeout and restarts.
 
-    A simulation has no log to protect, and its clusters send no heartbeats.
+    A simulation has no log to protect, and its clusters send no heartbeats. It has no controllers
+    either, so nothing would replace the members of a group that restarts.
     """
     return msgspec.structs.replace(
         policy,
@@ -113,6 +114,7 @@ def remove_policy_limits(policy: Policy) -> Policy:
         cycle_bytes=UNLIMITED,
         cycle_frames=UNLIMITED,
         compact_every_s=0,
+        restart_after_s=0,
     )
 
 
@@ -305,7 +307,7 @@ class SimulationEngine(ABC, Generic[Time]):
                         self._evict_victims(event)
                         capacity_freed = True
                     self.on_placed(event)
-                elif isinstance(event, PlacementWithdrawn) and event.uid not in self._terminating:
+                elif isinstance(event, PlacementWithdrawn) and self._stops_pod(event):
                     self.remove_delegate(self.state.ledger.placements[event.placement], End.DELETED)
                     capacity_freed = True
 
@@ -377,6 +379,12 @@ class SimulationEngine(ABC, Generic[Time]):
             for uid in uids
             if uid in state.backlog.proxies and uid not in self.running
         }
+
+    def _stops_pod(self, event: PlacementWithdrawn) -> bool:
+        """Return whether a withdrawal ends a delegate now, which an eviction request does not."""
+        # A pod that was really evicted ends at the recorded time of its deletion.
+        has_started = self.state.ledger.placements[event.placement].is_immovable
+        return event.uid not in self._terminating and not (event.gang_failure and has_started)
 
     def _bind(self, decisions: Sequence[Decision]) -> dict[str, PodPlaced | None]:
         """Let the targets choose nodes for the new placements (see `bind_pods`)."""

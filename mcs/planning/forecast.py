@@ -13,6 +13,7 @@ from typing import Final
 
 import numpy as np
 
+from mcs.decisions.groups.group_states import GroupView
 from mcs.events.forecasts import Forecast, NoForecastCause
 from mcs.planning.futures.arrivals import ArrivalModel
 from mcs.planning.futures.correlation import CorrelatedFractions, estimate_correlation
@@ -71,13 +72,42 @@ def forecast(
     is_futile = not state.history.kinds and state.backlog.queue.count > _LONG_QUEUE
     if not waiting or is_futile:
         return forecasts
-    copier, durations = StateCopier(state), DurationModel(state)
+    tied, lasting = set[str](), set[str]()
+    for key in {state.backlog.proxies[uid].group_key for uid in waiting}:
+        group = GroupView(state, key)
+        members = waiting & group.members.declared.keys()
+        if group.record is not None and group.record.recovery.target:
+            forecasts |= dict.fromkeys(members, Forecast(cause=NoForecastCause.WAITS_FOR_GROUP))
+            waiting -= members
+        elif _needs_waiting_members(group):
+            tied |= members
+            lasting.update(each.uid for each in group.active)
+    forecasts |= _simulate_forecasts(state, tied, draws, lasting)
+    return forecasts | _simulate_forecasts(state, waiting - tied, draws, ())
+
+
+def _needs_waiting_members(group: GroupView) -> bool:
+    """Return whether a group has placed members that may never end without the waiting members."""
+    return bool(group.active) and (
+        group.members.is_inferred or len(group.active) < group.needed_count or group.is_replicated
+    )
+
+
+def _simulate_forecasts(
+    state: State, waiting: set[str], draws: int, lasting: Collection[str]
+) -> dict[str, Forecast]:
+    """Forecast the start of waiting pods, if the group members in `lasting` keep running."""
+    forecasts: dict[str, Forecast] = {}
+    if not waiting:
+        return forecasts
+    copier, durations = StateCopier(state, lasting), DurationModel(state)
     predictable = _find_placeable_pods(copier, waiting, durations)
     blocked = _find_placeable_pods(copier, waiting - predictable, None)
     samples = _simulate_waits(state, copier, durations, predictable, draws)
     for uid in waiting:
         if uid not in predictable and uid not in blocked:
-            forecasts[uid] = Forecast(cause=NoForecastCause.CANNOT_START)
+            cause = NoForecastCause.WAITS_FOR_GROUP if lasting else NoForecastCause.CANNOT_START
+            forecasts[uid] = Forecast(cause=cause)
         elif (simulated := _summarize_samples(samples.get(uid, ()))) is not None:
             forecasts[uid] = simulated
         elif durations.has_enough_runs:

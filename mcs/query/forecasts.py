@@ -29,6 +29,7 @@ _CAUSE_TEXTS: Final = {
     NoForecastCause.CANNOT_START: "the pod could not start in any cluster",
     NoForecastCause.UNPREDICTABLE_PODS: "the pod waited for Deployments or unmanaged pods",
     NoForecastCause.TOO_FAR_AHEAD: "too many other pods came first",
+    NoForecastCause.WAITS_FOR_GROUP: "the pod's group ran only in part",
 }
 
 

@@ -36,6 +36,7 @@ from mcs.events.decisions import (
 from mcs.lifecycle.group_text import format_recovery
 from mcs.lifecycle.reason_text import (
     NO_CLUSTER,
+    format_deferral,
     format_group_verdict,
     format_reason,
     format_verdict,
@@ -88,8 +89,8 @@ def describe_decision(event: Decision) -> StyledText:
 def _describe_long_wait(event: GroupChanged | NodesReserved | NodesReleased) -> StyledText:
     if not isinstance(event, GroupChanged):
         return describe_reservation_event(event)
-    progress = format_recovery(event.recovery, event.namespace)
-    return build_text("pod group ", verb(event.group), f" {progress}")
+    progress = format_recovery(event.recovery, event.namespace, event.name)
+    return build_text("pod group ", style_pod_name(event.namespace, event.group), f" {progress}")
 
 
 def _describe_cluster_change(event: ClusterLost | ClusterRecovered | ClusterRemoved) -> StyledText:
@@ -167,7 +168,9 @@ def _describe_placement(
             return build_text(verb("placed "), name, _describe_destination(event))
         case PodDeferred():
             reasons = describe_deferral_reasons(event.reasons)
-            if event.group is not None:
+            if event.recovery is not None and event.recovery.target:
+                reasons = build_text(format_deferral(event))
+            elif event.group is not None:
                 reasons = build_text(format_group_verdict(event.group))
             scope = quiet(" (also for identical pods)") if event.equivalence_class else ""
             return build_text(name, " ", wait("is waiting"), ": ", reasons, scope)

@@ -18,7 +18,7 @@ from typing import Final
 
 from mcs.events.observations import OperatorAction
 from simulator.checkers import Violation
-from simulator.groups.controllers import CONTROLLERS, Controller
+from simulator.groups.controllers import CONTROLLERS, Controller, JobController
 from simulator.groups.disruptions import Disruptor, send_request
 from simulator.groups.evictions import EvictionChecker
 from simulator.groups.truth import GroupTruth
@@ -34,7 +34,7 @@ QUIET_S: Final = 5
 PATIENCE_S: Final = 3
 """Time for which a pod must name a command before its owner runs the command."""
 
-_COMMAND: Final = re.compile(r"kubectl [^`;]*")
+_COMMAND: Final = re.compile(r"(?<=run `)kubectl [^`]*")
 
 
 class GroupOwners:
@@ -118,6 +118,8 @@ class GroupOwners:
             raise self._build_violation(group, "names a command, although mcs could restart it")
         self._world.mechanisms.reached.add(f"a person had to act because {obstacle}")
         self._world.note("", f"the owner runs {command}")
+        if isinstance(group, JobController) and f"/{group.spec.name} " in command:
+            await send_request(group.suspend_and_resume)
         named = [each for each in group.active if each.pod.name in command.split()]
         await send_request(partial(group.delete, named))
 

@@ -13,11 +13,13 @@ from tests.support.members import KEYS, USER_POD
 from tools.polling import eventually
 
 GANG = {KEYS.elect_annotation: "", KEYS.group_annotation: "train", KEYS.group_size_annotation: "3"}
+OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "r", "uid": "r", "controller": True}
 
 
 async def submit_gang(world):
     for name in ("a", "b", "last"):
-        manifest = USER_POD | {"metadata": {"name": name, "annotations": GANG}}
+        metadata = {"name": name, "annotations": GANG, "ownerReferences": [OWNER]}
+        manifest = USER_POD | {"metadata": metadata}
         await world.source.create(PODS, manifest, namespace="default")
 
 
@@ -95,6 +97,7 @@ async def test_the_source_evicts_the_started_members_and_says_why(monkeypatch):
     async with world.running():
         await submit_gang(world)
         await eventually(lambda: shows("cannot be evicted yet (the budget is used up)"))
+        assert shows("`kubectl -n default get pdb`")
         assert count_running(world.target) == 2
 
         world.source.before = None
@@ -102,3 +105,22 @@ async def test_the_source_evicts_the_started_members_and_says_why(monkeypatch):
         await eventually(lambda: shows("evicted, because pod last of its gang cannot start"))
         await eventually(lambda: not world.target.objects(PODS))
         assert [pod["metadata"]["name"] for pod in world.source.objects(PODS)] == ["last"]
+
+
+async def test_a_stuck_member_shows_the_state_of_its_group_in_an_event(monkeypatch):
+    monkeypatch.setattr(agent_federation, "BRISK", Policy(restart_after_s=1))
+    world = Federation()
+
+    async def never_fit(pod, _namespace):
+        selector = {"op": "add", "path": "/spec/nodeSelector", "value": {"rack": "none"}}
+        return (selector,) if pod["metadata"]["name"].endswith("last") else ()
+
+    def list_warned_pods():
+        events = world.source.objects(EVENTS)
+        return {e["involvedObject"]["name"] for e in events if e["reason"] == "GroupDegraded"}
+
+    world.target.mutators = [never_fit]
+    async with world.running():
+        await submit_gang(world)
+
+        await eventually(lambda: list_warned_pods() == {"last"})

@@ -84,12 +84,16 @@ def test_a_deferral_gives_the_reason_of_each_cluster_in_order_of_names():
 @pytest.mark.parametrize(
     ("group", "words"),
     [
-        (GroupIncomplete(size=8), "its group waits for members: 8 are placed together, or none"),
+        (
+            GroupIncomplete(size=8),
+            "its group waits for members: 8 are placed together, or none. "
+            "If no more pods appear, run `mcs why a -n default`",
+        ),
         (GroupExceedsCycleBudget(), "its group is too large to be placed at once"),
     ],
 )
 def test_a_pod_deferred_because_of_its_group_shows_only_the_groups_reason(group, words):
-    assert format_deferral(deferred(group=group)) == words
+    assert format_deferral(deferred(group=group), "a") == words
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,7 @@ from mcs.events.decisions import (
     CompactionStarted,
     DelegateUpdated,
     Fits,
+    GroupChanged,
     GroupIncomplete,
     GroupTooLarge,
     Insufficient,
@@ -233,6 +234,9 @@ DECIDED = {
         shortfall=1,
         review_at_s=1_700_000_000,
         start_by_s=1_700_000_000,
+    ),
+    "pod group default/train no longer runs in part": GroupChanged(
+        **POD, source="c2", group="train"
     ),
     "released the nodes reserved for default/step-3: no pod ended on them for too long. The pod "
     "may reserve nodes again at 9999-12-31 23:46:40 UTC": NodesReleased(

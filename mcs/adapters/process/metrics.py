@@ -16,6 +16,7 @@ Scheduler:
     mcs_fold_lag_seconds: Age of the newest observation that was folded into the state.
     mcs_pods_waiting: Pods that are waiting to be placed.
     mcs_nodes_reserved{cluster}: Nodes that are reserved for waiting pods.
+    mcs_groups_recovering{state}: Pod groups that run only in part, or that restart or move.
     mcs_cluster_observation_age_seconds{cluster}: Log time since a cluster's last observation.
 
 Agent:
@@ -46,6 +47,7 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from mcs.errors import McsError
+from mcs.events.groups import GroupState
 from mcs.kubernetes.kinds import Kind
 from mcs.ports import Clock, Cluster, EventLog, Reader, StoredMessage, Stream
 
@@ -389,6 +391,21 @@ def _collect_state_metrics(state: State, now_s: float) -> Iterator[Metric]:
             age.add_metric([name], (state.elapsed_ms - member.last_seen_ms) / 1000 + lag_s)
     yield age
     yield _count_reserved_nodes(state)
+    yield _count_recovering_groups(state)
+
+
+def _count_recovering_groups(state: State) -> Metric:
+    family = GaugeMetricFamily(
+        "mcs_groups_recovering",
+        "Number of pod groups that run only in part, or that restart or move",
+        labels=["state"],
+    )
+    # Denied evictions count as blocked, so that one alert finds all groups that need a person.
+    recoveries = (each.recovery for each in state.groups.recovering.values())
+    states = [GroupState.BLOCKED if each.obstacle else each.state for each in recoveries]
+    for each in (GroupState.DEGRADED, GroupState.BLOCKED, GroupState.RESTARTING, GroupState.MOVING):
+        family.add_metric([each.value], states.count(each))
+    return family
 
 
 def _count_reserved_nodes(state: State) -> Metric:

@@ -1,4 +1,4 @@
-"""Evicts the running members of a gang that the scheduler has withdrawn after a partial start.
+"""Evicts the running members of a group that the scheduler restarts or moves.
 
 The source evicts the user's own pod, whether that is a local pod or a proxy. The Eviction API
 respects PodDisruptionBudgets, and gives the pod the condition `DisruptionTarget`, which the
@@ -14,6 +14,7 @@ from typing import Final
 from mcs.agent.context import AgentContext
 from mcs.errors import Busy, Conflict, NotFound
 from mcs.events import Decision, Observation
+from mcs.lifecycle.group_text import format_budget_remedy
 from mcs.lifecycle.user_messages import MAX_MESSAGE, ProxyNotice
 from mcs.names import PodKey
 from mcs.ports import StoredMessage
@@ -66,15 +67,16 @@ class GangEvictor:
             # A conflict means that another pod has taken the name.
             return None
         except Busy as error:
-            self._warn(placement, f"cannot be evicted yet ({error.message}), although")
+            remedy = f". {format_budget_remedy(placement.namespace)}"
+            self._warn(placement, f"cannot be evicted yet ({error.message}), although", remedy)
             return RETRY_S
         self._warn(placement, "evicted, because")
         fields = get_placement_log_fields(placement)
-        _logger.info("evicted pod %s, whose gang started only in part", pod, extra=fields)
+        _logger.info("evicted pod %s, whose group ran only in part", pod, extra=fields)
         return None
 
-    def _warn(self, placement: Placement, introduction: str) -> None:
-        message = f"{introduction} {placement.problem}"[:MAX_MESSAGE]
+    def _warn(self, placement: Placement, introduction: str, remedy: str = "") -> None:
+        message = f"{introduction} {placement.problem}"[: MAX_MESSAGE - len(remedy)] + remedy
         notice = ProxyNotice(type="Warning", reason="GangIncomplete", message=message)
         pod, now_s = PodKey(placement.namespace, placement.name), self._context.clock.now()
         self._context.recorder.record(pod, placement.uid, notice, at_s=now_s)

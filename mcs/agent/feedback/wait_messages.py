@@ -90,6 +90,8 @@ class WaitMessageLimiter:
             self.cancel_write(view.proxy.metadata.uid)
             return False
         delay_s = min(max(0, waiting_count - FEW_PODS) * DELAY_PER_POD_S, MAX_DELAY_S)
+        if change is MessageChange.GROUP_STATE:
+            delay_s = 0.0
         return self._has_lasted(view.proxy, change, delay_s) and self._take_token(view.proxy)
 
     def record_event(self, view: ProxyView, *, is_shown: bool) -> None:

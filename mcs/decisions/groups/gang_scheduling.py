@@ -108,7 +108,7 @@ def place_group(
     if count == 0 or (count == 1 and state.features.group_runs):
         return GangOutcome(group_cluster=group_cluster)
     outcome = book_together(evaluator, preemption, waiting[:count], active, group_cluster)
-    if outcome.fits or not (successors := _replace_outdated(members, waiting)):
+    if outcome.fits or not (successors := replace_outdated(members, waiting)):
         return outcome
     # A controller replaces the outdated members only after the updated members have started.
     updated = book_together(evaluator, preemption, successors[:count], active, group_cluster)
@@ -199,7 +199,7 @@ def find_successors(members: GroupMembers) -> dict[str, str]:
     return {uid: updated.get(declared[uid].workload, uid) for uid in outdated}
 
 
-def _replace_outdated(members: GroupMembers, waiting: Sequence[str]) -> list[str]:
+def replace_outdated(members: GroupMembers, waiting: Sequence[str]) -> list[str]:
     """Return `waiting` with an updated member in place of each outdated one, or [] if none is."""
     outdated, declared = members.find_outdated(), members.declared
     updated = [uid for uid in waiting if uid not in outdated]

@@ -40,7 +40,6 @@ from mcs.projections.state import State
 _LONGEST_REVIEW_S: Final = 32
 """The longest time between two reviews of a group, which applies if many groups run in part."""
 _MEMBERS_PER_REVIEW: Final = 8
-_MAX_DOUBLINGS: Final = 6
 _HOLD_MS: Final = 2000
 """The time that an agent gets to hold the waiting members, before evictions free local nodes."""
 
@@ -117,7 +116,7 @@ class GroupLifecycle:
         if has_parent or not (group.runs_in_part or group.is_half_moved):
             return None
         if record is None:
-            return GroupRecovery(state=DEGRADED)
+            return _build_degraded(group)
         since_ms = min([record.since_ms, *(e.since_ms for e in group.stuck if e.is_delegate_stuck)])
         if not self._is_late(group, since_ms):
             return record.recovery
@@ -157,7 +156,7 @@ class GroupLifecycle:
             return None
         is_late = self._is_late(group, record.since_ms) and not _awaits_node(group, record.since_ms)
         if is_late and group.runs_in_part:
-            return GroupRecovery(state=DEGRADED)
+            return _build_degraded(group)
         return self._note_denied_evictions(group, record)
 
     def _note_denied_evictions(self, group: GroupView, record: RecoveryRecord) -> GroupRecovery:
@@ -215,11 +214,7 @@ class GroupLifecycle:
         return old[:1] if is_replaced or self._is_late(group, record.since_ms) else []
 
     def _is_late(self, group: GroupView, since_ms: int) -> bool:
-        """Return whether a group's time limit has passed. It grows if restarts do not help."""
-        state = self._state
-        restarts = state.groups.count_restarts(group.key[:3], state.elapsed_ms)
-        limit_ms = state.policy.restart_after_s * 1000 << min(max(restarts - 1, 0), _MAX_DOUBLINGS)
-        return state.elapsed_ms - since_ms > limit_ms
+        return self._state.elapsed_ms - since_ms > group.time_limit_s * 1000
 
 
 def _find_troubled_groups(state: State) -> Iterator[GroupKey]:
@@ -262,6 +257,11 @@ def _is_ready(placement: Placement) -> bool:
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return False
     return any(each.type == READY and each.status == "True" for each in conditions)
+
+
+def _build_degraded(group: GroupView) -> GroupRecovery:
+    limit_s = 0 if group.members.may_span_clusters else group.time_limit_s
+    return GroupRecovery(state=DEGRADED, limit_s=limit_s)
 
 
 def _build_change(group: GroupView, recovery: GroupRecovery | None) -> GroupChanged:

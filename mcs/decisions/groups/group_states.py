@@ -54,6 +54,8 @@ TRANSITIONS: Final = {
 members again, so a group that has lost all of its running members starts over.
 """
 
+_MAX_DOUBLINGS: Final = 6
+
 
 class GroupView:
     """The members of one run of a group, sorted by their progress.
@@ -114,6 +116,12 @@ class GroupView:
             return False
         declared = self.members.declared
         return len({each.target for each in self.active if not declared[each.uid].pinned}) > 1
+
+    @property
+    def time_limit_s(self) -> int:
+        """The time limit of each recovery state. It grows if restarts do not help."""
+        restarts = self.state.groups.count_restarts(self.key[:3], self.state.elapsed_ms)
+        return self.state.policy.restart_after_s << min(max(restarts - 1, 0), _MAX_DOUBLINGS)
 
     @property
     def needed_count(self) -> int:

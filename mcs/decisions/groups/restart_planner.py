@@ -28,14 +28,14 @@ from mcs.decisions.groups.group_states import (
     GroupView,
     find_irreplaceable,
 )
-from mcs.events.groups import GroupObstacle, GroupRecovery
+from mcs.events.groups import GroupObstacle, GroupRecovery, ManualRestart
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.group_records import EVICTING_STATES
 from mcs.projections.groups import GroupKey
 from mcs.projections.placement import Placement
 
-MAX_NAMED_PODS: Final = 8
-"""The most pods that a decision names, so that the command fits into a pod's condition."""
+MAX_NAMES_LENGTH: Final = 400
+"""The most characters that names may take in a command, which must fit into a pod's condition."""
 
 
 class RestartPlanner:
@@ -207,17 +207,31 @@ def check_replacements(
     workload = group.members.declared[uid].workload
     is_job = workload.startswith("job/")
     obstacle = GroupObstacle.RETRY_LIMIT if is_job else GroupObstacle.NOT_REPLACED
-    return add_obstacle(recovery, obstacle, group, sorted(evicted, key=lambda e: e.uid != uid))
+    return add_obstacle(recovery, obstacle, group, evicted)
 
 
 def add_obstacle(
     recovery: GroupRecovery, obstacle: GroupObstacle, group: GroupView, pods: Sequence[Placement]
 ) -> GroupRecovery:
-    """Return `recovery` with the reason why `pods` stay, and with the first pod's workload."""
-    return msgspec.structs.replace(
-        recovery,
-        obstacle=obstacle,
-        pods=tuple(sorted(each.name for each in pods)[:MAX_NAMED_PODS]),
-        count=len(pods),
-        workload=group.members.declared[pods[0].uid].workload,
+    """Return `recovery` with the reason why `pods` stay, and with the way to restart them."""
+    restart = plan_manual_restart(group, pods)
+    # The command names each Job three times.
+    fits = len(" ".join(restart.pods + 3 * restart.jobs)) <= MAX_NAMES_LENGTH
+    return msgspec.structs.replace(recovery, obstacle=obstacle, restart=restart if fits else None)
+
+
+def plan_manual_restart(group: GroupView, pods: Sequence[Placement]) -> ManualRestart:
+    """Return the objects that a person has to change in order to restart these members."""
+    jobs, others = set(), {}
+    for each in pods:
+        member = group.members.declared[each.uid]
+        if member.workload.startswith("job/"):
+            # A JobSet would resume a suspended Job at once.
+            jobs.add(f"jobset/{member.job_set}" if member.job_set else member.workload)
+        else:
+            others[each.uid] = each.name
+    return ManualRestart(
+        jobs=tuple(sorted(jobs)),
+        pods=tuple(sorted(others.values())),
+        are_replaced=not find_irreplaceable(group.members, others),
     )

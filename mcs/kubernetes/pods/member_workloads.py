@@ -41,6 +41,7 @@ def add_workload(group: Group | None, pod: Pod, spec: Json) -> Group | None:
     return msgspec.structs.replace(
         group,
         workload=_format_workload(pod)[:MAX_WORKLOAD_LENGTH],
+        job_set=labels.get("jobset.sigs.k8s.io/jobset-name", ""),
         revision=next((labels[key] for key in _REVISION_LABELS if key in labels), ""),
         retries=ALWAYS_REPLACED if _is_always_replaced(pod) else 0,
         elastic=name.partition("/")[0] in ELASTIC_KINDS or has_elastic_size(spec),

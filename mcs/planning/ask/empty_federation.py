@@ -16,7 +16,11 @@ from mcs.accelerators import is_accelerator
 from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.groups.gang_capacity import FreeGangCapacity
-from mcs.decisions.groups.gang_scheduling import book_members
+from mcs.decisions.groups.gang_scheduling import (
+    book_members,
+    count_placed_members,
+    replace_outdated,
+)
 from mcs.events.decisions import Excluded, Exclusion, GroupTooLarge, Insufficient, Verdict
 from mcs.events.observations import NodeObserved
 from mcs.lifecycle.reason_text import format_verdict
@@ -107,10 +111,12 @@ class EmptyFederation:
             group, spread = [], False
             if proxy.group is not None:
                 members = backlog.queue.groups[proxy.group_key]
-                missing = (
-                    None if members.is_inferred else max(0, members.size - len(members.served))
-                )
-                together = (backlog.proxies[uid] for *_, uid in members.waiting[:missing])
+                active = members.list_active_placements(self._state.ledger)
+                placed = count_placed_members(self._state, proxy.group_key, active)
+                missing = None if members.is_inferred else max(0, members.size - placed)
+                waiting = [uid for *_, uid in members.waiting]
+                waiting = replace_outdated(members, waiting) or waiting
+                together = (backlog.proxies[uid] for uid in waiting[:missing])
                 group = [self._find_class(each, classes) for each in together]
                 spread = members.may_span_clusters
             self._obstacles[key] = self._evaluate(proxy, own, group, spread=spread)

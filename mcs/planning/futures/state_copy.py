@@ -19,16 +19,22 @@ class StateCopier:
     Most running pods matter only through the resources that they use. A copy keeps these
     allocations but omits the pods, which makes copying several times faster.
 
+    Args:
+        state: The state to copy.
+        lasting: The UIDs of running pods that never end in a simulation.
+
     Attributes:
-        running: Each pod that holds capacity in the original state, by placement id.
+        running: Each other pod that holds capacity in the original state, by placement id.
     """
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: State, lasting: Collection[str] = ()) -> None:
         proxies = state.backlog.proxies
         self.running = {
             placement.id: proxies[placement.uid]
             for placement in state.ledger.placements.values()
-            if placement.holds_capacity and placement.uid in proxies
+            if placement.holds_capacity
+            and placement.uid in proxies
+            and placement.uid not in lasting
         }
         limiting = {name for name in state.membership.members if has_source_limits(state, name)}
         # A target computes the use of a source's limit from the records of its placements.

@@ -106,6 +106,11 @@ def create_pending_summarizer(state: State) -> Callable[[Proxy], str]:
     def summarize(proxy: Proxy) -> str:
         if proxy.gated:
             return f"blocked by scheduling gate {', '.join(proxy.blocking_scheduling_gates)}"
+        recovery = state.groups.get_recovery(proxy.group_key) if proxy.group else None
+        if recovery is not None and recovery.obstacle is not None:
+            return "its group is blocked: see `mcs why`"
+        if recovery is not None and recovery.target:
+            return f"its group is moving to {recovery.target}"
         if (waiting := state.backlog.get_waiting_reasons(proxy)) is None:
             return NOT_CONSIDERED
         verdicts, group_verdict = waiting
@@ -162,16 +167,22 @@ def _find_obstacle(verdict: Verdict) -> _Obstacle:
             return _Obstacle(_Relevance.BUSY, f"no node has enough free {resource}")
         case GroupTooLarge():
             return _Obstacle(_Relevance.BUSY, "not enough free capacity for the whole gang")
-        case Excluded(reason=reason) if reason in _UNAVAILABLE:
-            return _Obstacle(_Relevance.UNAVAILABLE, _UNAVAILABLE[reason])
         case Excluded(reason=reason, detail=detail):
-            has_detail = detail and reason not in _LONG_DETAILS
-            return _Obstacle(
-                _Relevance.NOT_CHOSEN if reason in _NOT_CHOSEN else _Relevance.EXCLUDED,
-                f"{format_reason(reason)} ({detail})" if has_detail else format_reason(reason),
-            )
+            return _classify_exclusion(reason, detail)
         case _:
             assert_never(verdict)
+
+
+def _classify_exclusion(reason: Exclusion, detail: str) -> _Obstacle:
+    if reason in _UNAVAILABLE:
+        return _Obstacle(_Relevance.UNAVAILABLE, _UNAVAILABLE[reason])
+    if reason is Exclusion.GROUP_ELSEWHERE and not detail:
+        return _Obstacle(_Relevance.TOO_SMALL, "its whole group does not fit")
+    has_detail = detail and reason not in _LONG_DETAILS
+    return _Obstacle(
+        _Relevance.NOT_CHOSEN if reason in _NOT_CHOSEN else _Relevance.EXCLUDED,
+        f"{format_reason(reason)} ({detail})" if has_detail else format_reason(reason),
+    )
 
 
 def _format_obstacle(obstacle: _Obstacle, clusters: list[str], cluster_count: int) -> str:

@@ -36,7 +36,7 @@ class SharedDeferralTracker:
             self._remove(line.uid)
         if not (isinstance(event, PodDeferred) and (class_id := event.equivalence_class)):
             return lines
-        reasons = event.reasons, event.group
+        reasons = event.reasons, event.group, event.recovery
         if self._reasons.get(class_id, reasons) != reasons:
             for uid, name in self._names[class_id].items():
                 pod = ProxyName(event.source, event.namespace, name)

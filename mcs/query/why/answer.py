@@ -7,7 +7,7 @@ event log. The field names are JSON keys.
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -36,6 +36,21 @@ class ClusterResult(StrEnum):
     UNAVAILABLE = "Unavailable"
     EXCLUDED = "Excluded"
     TOO_SMALL = "TooSmall"
+
+
+class Obstacle(NamedTuple):
+    """The main reason why a pod is Pending.
+
+    The fields `summary`, `advice` and `details` are copied to the `PodAnswer`.
+
+    Attributes:
+        ends_by_waiting: Whether the pod can start once other pods have ended.
+    """
+
+    summary: str
+    advice: tuple[str, ...] = ()
+    details: tuple[str, ...] = ()
+    ends_by_waiting: bool = False
 
 
 class ClusterAnswer(msgspec.Struct, frozen=True, kw_only=True):

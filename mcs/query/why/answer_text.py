@@ -23,6 +23,7 @@ from mcs.query.why.answer import (
 )
 from mcs.query.why.pod_answer import format_place
 from mcs.text.amounts import format_amounts, format_duration
+from mcs.text.command_text import CommandSentence
 from mcs.text.reservations import join_first, shorten_iso_time
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import (
@@ -115,7 +116,7 @@ def _format_details(pod: PodAnswer, time: str) -> list[RenderableType]:
     if pod.advice:
         options = Table.grid(padding=(0, 1, 0, 0))
         for each in pod.advice:
-            options.add_row("-", format_line(each))
+            options.add_row("-", CommandSentence(format_line(each)))
         parts += [Text(), format_line("What you can do:"), options, Text()]
     created_s, now_s = parse_timestamp(pod.created), parse_timestamp(time)
     age = f" {format_duration(now_s - created_s)} ago" if created_s and now_s else ""

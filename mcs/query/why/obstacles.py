@@ -6,16 +6,16 @@ The texts describe only the pod, its gang, clusters and nodes. They never name o
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 import msgspec
 
 from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
 from mcs.decisions.capacity.scale_up import may_scale_up
+from mcs.decisions.groups.group_states import GATHERING, GroupView, classify_group
 from mcs.events.decisions import (
     Excluded,
     Exclusion,
-    GroupExceedsCycleBudget,
     GroupTooLarge,
     Verdict,
 )
@@ -26,8 +26,9 @@ from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import PODS
 from mcs.query.status.stuck_pods import get_unreachable_reason
-from mcs.query.why.answer import ClusterAnswer, ClusterResult
+from mcs.query.why.answer import ClusterAnswer, ClusterResult, Obstacle
 from mcs.query.why.cluster_results import ClassifiedVerdict, classify_clusters, sort_clusters
+from mcs.query.why.groups import GroupDiagnosis
 from mcs.query.why.shortage import (
     describe_shortage,
     get_resource_sort_key,
@@ -62,21 +63,6 @@ _RESULTS_WITH_MATCHING_NODES: Final = (
     ClusterResult.RESERVED,
     ClusterResult.FULL,
 )
-
-
-class Obstacle(NamedTuple):
-    """The main reason why a pod is Pending.
-
-    The fields `summary`, `advice` and `details` are copied to the `PodAnswer`.
-
-    Attributes:
-        ends_by_waiting: Whether the pod can start once other pods have ended.
-    """
-
-    summary: str
-    advice: tuple[str, ...] = ()
-    details: tuple[str, ...] = ()
-    ends_by_waiting: bool = False
 
 
 class PendingPodDiagnosis:
@@ -116,10 +102,14 @@ class PendingPodDiagnosis:
 
     def find_obstacle(self) -> Obstacle:
         """Return the main reason why the pod is Pending, with advice for the pod's owner."""
+        group = GroupDiagnosis(self._state, self._proxy)
         obstacle = self._check_pod_and_source()
+        if obstacle is None and (recovery := group.explain_restart()):
+            return recovery
         if obstacle is None and not self._permanent.could_ever_run:
-            obstacle = self._explain_permanent_obstacle()
-        obstacle = obstacle or self._check_gang() or self._explain_temporary_obstacle()
+            obstacle = group.explain_outdated_member() or self._explain_permanent_obstacle()
+        obstacle = obstacle or group.explain_wait() or self._explain_temporary_obstacle()
+        obstacle = group.add_next_step(obstacle)
         pin = self._proxy.pinned_to
         if pin and obstacle.advice and any(each.is_pod_tied_elsewhere for each in self._clusters):
             unpin = f"Remove the clustername annotation, which allows only the cluster {pin}."
@@ -154,23 +144,6 @@ class PendingPodDiagnosis:
             return Obstacle("No target cluster has joined the federation.", (RUN_CHECK,))
         return None
 
-    def _check_gang(self) -> Obstacle | None:
-        proxy, size = self._proxy, self._gang_size
-        if proxy.group is None or self._members is None:
-            return None
-        gang = f"Its gang {proxy.group.name}"
-        verdict = self._state.backlog.get_group_verdict(proxy)
-        if isinstance(verdict, GroupExceedsCycleBudget):
-            return Obstacle(f"{gang} is too large to be placed at once.", ("Use a smaller gang.",))
-        ready = len(self._members.waiting) + len(self._members.served)
-        if verdict is None and ready >= size:
-            return None
-        count = f", and only {ready} can be placed so far" if ready < size else ""
-        return Obstacle(
-            f"{gang} waits for members: {size} are placed together{count}.",
-            ("Check that the other pods exist and are not gated, or lower the gang's size.",),
-        )
-
     def _explain_permanent_obstacle(self) -> Obstacle:
         """Explain why a pod would not start even if all clusters were empty and healthy."""
         if size := self._permanent.oversized_group:
@@ -202,7 +175,12 @@ class PendingPodDiagnosis:
     def _explain_temporary_obstacle(self) -> Obstacle:
         possible = [each for each in self._clusters if each.name not in self._permanent.verdicts]
         best = (possible or self._clusters)[0]
+        if self._members is not None and best.is_pod_tied_elsewhere:
+            # Only the group's cluster counts, even if that cluster could never run the pod.
+            best = self._clusters[0]
         match best.result:
+            case ClusterResult.FITS if self._is_gathering():
+                return Obstacle("Its group waits a few seconds for further pods to be created.")
             case ClusterResult.FITS:
                 return Obstacle(
                     f"It fits in {best.name}, but the scheduler has not placed it yet.",
@@ -225,6 +203,10 @@ class PendingPodDiagnosis:
                     self._describe_scale_up_delay(),
                     ends_by_waiting=best.result is ClusterResult.FULL,
                 )
+
+    def _is_gathering(self) -> bool:
+        group = GroupView(self._state, self._proxy.group_key)
+        return self._members is not None and classify_group(group) is GATHERING
 
     def _explain_full_clusters(self) -> Obstacle:
         state, proxy = self._state, self._proxy

@@ -17,7 +17,8 @@ from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.query.listings.pods import PodRow, PodStatus, build_pod_rows
 from mcs.query.status.stuck_pods import get_unreachable_reason
-from mcs.query.why.answer import DELETED, PodAnswer
+from mcs.query.why.answer import DELETED, Obstacle, PodAnswer
+from mcs.query.why.groups import GroupDiagnosis
 from mcs.query.why.obstacles import RUN_CHECK, PendingPodDiagnosis
 from mcs.query.why.pod_state import describe_inferred_group, describe_pod_state
 from mcs.query.why.reservations import explain_reservations
@@ -64,11 +65,15 @@ def answer_for_pod(
         summary="",
     )
     if not proxy.is_awaiting_placement:
+        own = Obstacle(
+            _summarize(state, proxy, row),
+            _list_advice(state, proxy, row),
+            _list_details(state, proxy, row),
+        )
+        if row.status not in {PodStatus.SUCCEEDED, PodStatus.FAILED}:
+            own = GroupDiagnosis(state, proxy).add_next_step(own)
         return msgspec.structs.replace(
-            answer,
-            summary=_summarize(state, proxy, row),
-            details=_list_details(state, proxy, row),
-            advice=_list_advice(state, proxy, row),
+            answer, summary=own.summary, details=own.details, advice=own.advice
         )
     diagnosis = PendingPodDiagnosis(state, proxy, verdicts, own_namespace_only=own_namespace_only)
     obstacle = diagnosis.find_obstacle()

@@ -67,6 +67,8 @@ def describe_inferred_group(state: State, proxy: Proxy) -> tuple[TextPiece, ...]
     """Return the part of a sentence that says where a waiting pod's inferred group is, if any."""
     if not can_evaluate(state, proxy.uid) or proxy.group is None or not proxy.group.inferred:
         return ()
+    if (recovery := state.groups.get_recovery(proxy.group_key)) and recovery.target:
+        return ()
     name = proxy.group.name
     _, pinned, group, clusters, _ = TrialCycle(state).evaluate(proxy)
     if not pinned.key.led or group is None or group.is_provisional:

@@ -78,6 +78,9 @@ def _group_by_reason(state: State, rows: Sequence[PodRow]) -> list[list[str]]:
             groups[row.status, row.reason, pods.key.shape if pods else b""].append(row.uid)
         elif row.status is PodStatus.FAILED:
             groups[row.status, "", b""].append(row.uid)
+        elif (live := state.ledger.get_live_placement(row.uid)) and live.is_due_for_eviction:
+            # A denied eviction can stall a move while all pods of the workload are running.
+            groups[row.status, "eviction", b""].append(row.uid)
         elif row.reason and row.status is not PodStatus.SUCCEEDED:
             # Remove the names of the pod and of its delegate from the error message, so that pods
             # with the same error end up in the same group.

@@ -33,8 +33,10 @@ async def send_forecasts(requests: RequestReplyClient, cluster: str, forecasts: 
     Agents of older versions do not subscribe to forecasts.
     """
     subject = subjects.build_request_subject(cluster, subjects.SCHEDULER, FORECASTS)
+    # Agents use only the times, and an older agent cannot decode a cause that was added later.
+    times = {uid: Forecast() if each.cause else each for uid, each in forecasts.items()}
     try:
-        await requests.ask(subject, msgspec.json.encode(forecasts))
+        await requests.ask(subject, msgspec.json.encode(times))
     except Unavailable as error:
         _logger.debug("cannot send forecasts to cluster %s: %s", cluster, error)
 

@@ -8,6 +8,7 @@ from mcs.agent.feedback import deferrals, wait_messages
 from mcs.agent.feedback.wait_messages import PER_SECOND, RESTART_S
 from mcs.events.decisions import Excluded, Exclusion, Insufficient, PodDeferred
 from mcs.events.forecasts import Forecast
+from mcs.events.groups import GroupObstacle, GroupRecovery, GroupState
 from mcs.kubernetes.kinds import EVENTS, NAMESPACES, PODS
 from mcs.runtime.control.forecasts import send_forecasts
 from tests.support.feedback_source import Proxied, Source
@@ -189,3 +190,20 @@ async def test_other_controllers_are_notified_for_the_whole_class_without_the_de
         assert notified == [each.uid for each in proxies]
         view = source.feedback.build_view(await source.pod("p9"))
         assert view.deferred.reasons == {"c2": CORDONED}
+
+
+async def test_a_blocked_group_shows_its_command_without_the_delay_of_a_large_backlog():
+    obstacle = GroupObstacle.NOT_REPLACED
+    recovery = GroupRecovery(state=GroupState.BLOCKED, target="c3", obstacle=obstacle)
+    async with Source().acting() as source:
+        first, *_ = await create_waiting(source, MANY)
+        fields = {"reasons": {"c2": CPU}, "equivalence_class": "k", "recovery": recovery}
+
+        first.log.decide(
+            PodDeferred(uid=first.uid, source="c1", **first.names, **fields), source="c1"
+        )
+        await asyncio.sleep(DELAY_S / 2)
+
+        assert await count_showing(source, "`kubectl mcs why p0 ") == 1
+        assert FEW < await count_showing(source, "`kubectl ") < MANY
+        assert await count_events(source) > MANY

@@ -1,0 +1,70 @@
+"""Shows the state of a group in an Event on a member that is placed, but cannot start.
+
+Such a member has no deferral. If it is local, mcs does not write its conditions either.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from mcs.agent.context import AgentContext
+from mcs.events import Decision, Observation
+from mcs.events.decisions import GroupChanged
+from mcs.lifecycle.group_text import format_recovery
+from mcs.lifecycle.user_messages import MAX_MESSAGE, ProxyNotice
+from mcs.names import PodKey
+from mcs.ports import StoredMessage
+from mcs.projections.ledger import Ledger
+from mcs.projections.placement import Placement
+from mcs.runtime.workqueue import WorkQueue
+
+REPEAT_S: Final = 300.0
+"""The interval at which an Event with a command is recorded again, because Events expire."""
+
+
+class GroupStateReporter:
+    """The controller that records the last `GroupChanged` decision of each group as an Event.
+
+    Args:
+        context: The agent's context.
+        ledger: The placements of this source. Pass each change of it to `on_ledger_changed`.
+        ready: An event that is set once the ledger has read the log to the end.
+    """
+
+    def __init__(self, context: AgentContext, ledger: Ledger, ready: asyncio.Event) -> None:
+        self._context = context
+        self._ledger = ledger
+        self._ready = ready
+        self._changes: dict[str, GroupChanged] = {}
+        self._queue = WorkQueue(self._report, context.clock, name="group events", workers=1)
+
+    async def run(self) -> None:
+        """Record Events until cancelled."""
+        await self._ready.wait()
+        await self._queue.run()
+
+    def on_ledger_changed(
+        self, _stored: StoredMessage, event: Decision | Observation, _placement: Placement | None
+    ) -> None:
+        """Queue the Event for a group whose state has changed."""
+        if isinstance(event, GroupChanged):
+            key = f"{event.namespace}/{event.group}/{event.run}"
+            self._changes[key] = event
+            self._queue.add(key)
+
+    async def _report(self, key: str) -> float | None:
+        event = self._changes.pop(key, None)
+        if event is None or event.recovery is None:
+            return None
+        placement = self._ledger.get_live_placement(event.uid)
+        if placement is not None and not placement.started:
+            message = f"its group {format_recovery(event.recovery, event.namespace, event.name)}"
+            reason = f"Group{event.recovery.state.capitalize()}"
+            notice = ProxyNotice(type="Warning", reason=reason, message=message[:MAX_MESSAGE])
+            pod, now_s = PodKey(event.namespace, event.name), self._context.clock.now()
+            self._context.recorder.record(pod, event.uid, notice, at_s=now_s)
+        if event.recovery.obstacle is None:
+            return None
+        self._changes[key] = event
+        return REPEAT_S
