@@ -36,7 +36,7 @@ class ProxyNotice(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         reason: One CamelCase word.
-        about: The id of the placement that the Event concerns, if any.
+        about: The id of the placement or decision that the Event concerns, if any.
         component: The component that is shown as the Event's source.
     """
 

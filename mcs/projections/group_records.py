@@ -19,6 +19,9 @@ MAX_PAST_GROUPS: Final = 1024
 FORGET_RESTARTS_MS: Final = 2 * 3_600_000
 """The time without a restart after which a group's earlier restarts no longer count."""
 
+MANUAL_RESTART_MS: Final = 600_000
+"""The time for which a group that a person restarts prefers the cluster that its pods named."""
+
 EVICTING_STATES: Final = (GroupState.RESTARTING, GroupState.MOVING)
 
 _OwnerKey = tuple[str, str, str, str]
@@ -57,11 +60,18 @@ class RecoveryRecord(msgspec.Struct, kw_only=True, gc=False):
 
 
 class GroupPast(msgspec.Struct, gc=False):
-    """The number of an owner's members that have succeeded, and of the group's recent restarts."""
+    """The number of an owner's members that have succeeded, and of the group's recent restarts.
+
+    Attributes:
+        advised: The cluster for which a person was last advised to restart the group.
+        advised_ms: The log time at which that advice ended.
+    """
 
     succeeded: int = 0
     restarts: int = 0
     restarted_ms: int = 0
+    advised: str = ""
+    advised_ms: int = 0
 
 
 class GroupRecordsDump(msgspec.Struct):
@@ -91,6 +101,13 @@ class GroupRecords:
         record = self.recovering.get(key)
         return record.recovery if record is not None else None
 
+    def get_planned_cluster(self, key: GroupKey, now_ms: int) -> str:
+        """Return the cluster in which a restart by mcs or by a person should end, or ""."""
+        if (recovery := self.get_recovery(key)) is not None and recovery.target:
+            return recovery.target
+        past = self._past.get((*key[:3], ""))
+        return past.advised if past and now_ms - past.advised_ms < MANUAL_RESTART_MS else ""
+
     def count_successes(self, name: GroupName, owner: str) -> int:
         """Return how many members of an owner have succeeded, including deleted members."""
         past = self._past.get((*name, owner))
@@ -106,6 +123,9 @@ class GroupRecords:
         key, recovery = (event.source, event.namespace, event.group, event.run), event.recovery
         before = self.recovering.pop(key, None)
         self._recovering_digest.mark_changed(key)
+        if before is not None and before.recovery.obstacle is not None:
+            past = self._edit_past(key[:3], "")
+            past.advised, past.advised_ms = before.recovery.target, now_ms
         if recovery is None:
             return
         evicts, since_ms = recovery.state in EVICTING_STATES, now_ms

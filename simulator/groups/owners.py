@@ -17,6 +17,7 @@ from functools import partial
 from typing import Final
 
 from mcs.events.observations import OperatorAction
+from mcs.kubernetes.kinds import EVENTS
 from simulator.checkers import Violation
 from simulator.groups.controllers import CONTROLLERS, Controller, JobController
 from simulator.groups.disruptions import Disruptor, send_request
@@ -120,7 +121,7 @@ class GroupOwners:
         self._world.note("", f"the owner runs {command}")
         if isinstance(group, JobController) and f"/{group.spec.name} " in command:
             await send_request(group.suspend_and_resume)
-        named = [each for each in group.active if each.pod.name in command.split()]
+        named = [e for word in command.split() for e in group.active if e.pod.name == word]
         await send_request(partial(group.delete, named))
 
     def _find_obstacle(self, group: Controller) -> str:
@@ -143,7 +144,13 @@ class GroupOwners:
 
 
 def _list_messages(group: Controller) -> list[str]:
-    """List the messages in the conditions of a workload's pods."""
+    """List the messages in the conditions and in the latest group Event of a workload's pods."""
     statuses = (each.pod.manifest["status"] for each in group.active)
     conditions = (each for status in statuses for each in status.get("conditions") or ())
-    return [each["message"] for each in conditions if each.get("message")]
+    pending = {each.pod.uid for each in group.active if each.pod.phase == "Pending"}
+    events = [
+        each
+        for each in group.api.objects(EVENTS)
+        if each["reason"].startswith("Group") and each["involvedObject"]["uid"] in pending
+    ]
+    return [each["message"] for each in (*conditions, *events[-1:]) if each.get("message")]

@@ -86,8 +86,10 @@ def test_a_deferral_gives_the_reason_of_each_cluster_in_order_of_names():
     [
         (
             GroupIncomplete(size=8),
-            "its group waits for members: 8 are placed together, or none. "
-            "If no more pods appear, run `mcs why a -n default`",
+            (
+                "its group waits for members: 8 are placed together, or none. "
+                "If no more pods appear, run `mcs why a -n default`"
+            ),
         ),
         (GroupExceedsCycleBudget(), "its group is too large to be placed at once"),
     ],

@@ -36,7 +36,7 @@ class GroupStateReporter:
         self._context = context
         self._ledger = ledger
         self._ready = ready
-        self._changes: dict[str, GroupChanged] = {}
+        self._changes: dict[str, tuple[int, GroupChanged]] = {}
         self._queue = WorkQueue(self._report, context.clock, name="group events", workers=1)
 
     async def run(self) -> None:
@@ -45,26 +45,29 @@ class GroupStateReporter:
         await self._queue.run()
 
     def on_ledger_changed(
-        self, _stored: StoredMessage, event: Decision | Observation, _placement: Placement | None
+        self, stored: StoredMessage, event: Decision | Observation, _placement: Placement | None
     ) -> None:
         """Queue the Event for a group whose state has changed."""
         if isinstance(event, GroupChanged):
             key = f"{event.namespace}/{event.group}/{event.run}"
-            self._changes[key] = event
+            self._changes[key] = stored.sequence, event
             self._queue.add(key)
 
     async def _report(self, key: str) -> float | None:
-        event = self._changes.pop(key, None)
+        sequence, event = self._changes.pop(key, (0, None))
         if event is None or event.recovery is None:
             return None
         placement = self._ledger.get_live_placement(event.uid)
         if placement is not None and not placement.started:
             message = f"its group {format_recovery(event.recovery, event.namespace, event.name)}"
             reason = f"Group{event.recovery.state.capitalize()}"
-            notice = ProxyNotice(type="Warning", reason=reason, message=message[:MAX_MESSAGE])
+            # The sequence gives a state that returns a new Event, so the newest Event is current.
+            notice = ProxyNotice(
+                type="Warning", reason=reason, message=message[:MAX_MESSAGE], about=str(sequence)
+            )
             pod, now_s = PodKey(event.namespace, event.name), self._context.clock.now()
             self._context.recorder.record(pod, event.uid, notice, at_s=now_s)
         if event.recovery.obstacle is None:
             return None
-        self._changes[key] = event
+        self._changes[key] = sequence, event
         return REPEAT_S

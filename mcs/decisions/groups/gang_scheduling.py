@@ -105,6 +105,15 @@ def place_group(
     ):
         return GangOutcome(waiting_for=WaitingReasons({}, GroupIncomplete(size=members.size)))
     group_cluster = "" if members.may_span_clusters else _find_group_cluster(state, members, active)
+    planned = "" if active else state.groups.get_planned_cluster(gang, state.elapsed_ms)
+    # The first replacements may also fit in the old cluster, which has no room for the rest.
+    if (
+        planned
+        and (
+            outcome := book_together(evaluator, preemption, waiting[: count or 1], (), planned)
+        ).fits
+    ):
+        return outcome
     if count == 0 or (count == 1 and state.features.group_runs):
         return GangOutcome(group_cluster=group_cluster)
     outcome = book_together(evaluator, preemption, waiting[:count], active, group_cluster)

@@ -76,11 +76,12 @@ def place_inferred_group(
     proxies = [proxy for proxy in proxies if not lacks_object_indefinitely(state, proxy)]
     waiting = [state.backlog.queue.compute_equivalence_class(proxy) for proxy in proxies]
     expected = _list_expected_members(state, members, waiting[0]) if waiting else []
-    recovery = state.groups.get_recovery(proxies[0].group_key) if proxies else None
-    if recovery is not None and recovery.target:
+    if proxies and (
+        planned := state.groups.get_planned_cluster(proxies[0].group_key, state.elapsed_ms)
+    ):
         # That cluster was chosen for the whole group, and some replacements may not exist yet.
         uids = [proxy.uid for proxy in proxies]
-        if (outcome := book_together(evaluator, preemption, uids, (), recovery.target)).fits:
+        if (outcome := book_together(evaluator, preemption, uids, (), planned)).fits:
             return outcome
     if not waiting or (len(waiting) == 1 and not expected):
         return GangOutcome()

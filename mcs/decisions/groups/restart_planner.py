@@ -223,7 +223,11 @@ def add_obstacle(
 def plan_manual_restart(group: GroupView, pods: Sequence[Placement]) -> ManualRestart:
     """Return the objects that a person has to change in order to restart these members."""
     jobs, others = set(), {}
-    for each in pods:
+    # A stuck member goes first. It would otherwise start on a node that the other members free, and
+    # tie their replacements to the old cluster.
+    clusters = {each.target for each in pods}
+    stuck = [each for each in group.active if not each.is_immovable and each.target in clusters]
+    for each in sorted((*stuck, *pods), key=lambda each: (each.is_immovable, each.name)):
         member = group.members.declared[each.uid]
         if member.workload.startswith("job/"):
             # A JobSet would resume a suspended Job at once.
@@ -232,6 +236,6 @@ def plan_manual_restart(group: GroupView, pods: Sequence[Placement]) -> ManualRe
             others[each.uid] = each.name
     return ManualRestart(
         jobs=tuple(sorted(jobs)),
-        pods=tuple(sorted(others.values())),
+        pods=tuple(others.values()),
         are_replaced=not find_irreplaceable(group.members, others),
     )

@@ -87,6 +87,9 @@ def _summarize_reservation(
     # `start_by_s` can be in the past, for example if a pod that mcs does not place has taken the
     # capacity.
     has_known_start = event.start_by_s > get_log_time_unix_s(state)
+    # The deadlines can be those of the holder's own group, which may also leave the cluster first.
+    if holder is not None and holder.group_key in state.groups.recovering:
+        has_known_start = False
     nodes = []
     for each in event.nodes:
         # A holder that is placed uses the reserved capacity itself, and lacks nothing.

@@ -171,3 +171,28 @@ def test_a_leader_says_why_it_stays_out_of_its_source(slots, words):
     world.wait(5)
 
     assert words in explain(world, "head")
+
+
+@pytest.mark.parametrize("inferred", [False, True])
+def test_a_job_that_a_person_restarts_goes_to_the_named_cluster(inferred):
+    kind = {**JOB, "size": 1, "group": {"workload": "job/a", "inferred": inferred}}
+    world = lose_node(kind, score="binpack")
+    assert block(world).recovery.target == "c3"
+    delete(world, "a0 a1 a2")
+    world.remove("b3")
+    wait_for_evictions(world, 30)
+
+    for uid in ("x0", "x1", "x2", "x3"):
+        world.create(uid, **kind)
+        world.wait(10)
+        assert world.place() == {uid: "c3"}
+
+
+def test_the_command_deletes_a_stuck_member_before_it_frees_any_node():
+    world = lose_node({})
+    world.capacity("c2", node(cpu=800))
+    assert world.place() == {"b3": "c2"}
+    world.report("b3", Phase.PENDING, node="", problem="0/1 nodes are available")
+    wait_for_evictions(world, 61)
+
+    assert "delete pod pod-b3 pod-a0 pod-a1 pod-a2`" in explain(world)
