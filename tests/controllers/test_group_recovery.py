@@ -5,6 +5,8 @@ KWOK simulates the nodes. The source `c1` has no GPUs.
 
 import asyncio
 import itertools
+import re
+import shlex
 
 import pytest
 
@@ -187,17 +189,21 @@ async def test_a_jobset_that_loses_a_node_restarts_in_another_cluster(
     await scene.wait_until_running(["mcs-c3"] * 4)
 
 
-async def test_a_jobset_without_retries_restarts_once_its_backoff_limit_is_raised(scene):
-    async def is_advised():
-        return any("backoffLimit" in message for message in await scene.list_messages())
+@pytest.mark.parametrize("remedy", ["advice", "limit"])
+async def test_a_jobset_without_retries_restarts_only_after_a_person_acts(scene, remedy):
+    async def find_advice():
+        return re.search(r"run `(kubectl .*?)`", "\n".join(await scene.list_messages()))
 
     await scene.break_node_of_jobset(GANG, {"backoffLimit": 1})
-    await scene.federation.wait("the advice to raise the limit", is_advised, LIMIT_S)
+    advice = await scene.federation.wait("a command in a pod's condition", find_advice, LIMIT_S)
     assert await scene.list_running() == ["mcs-c2"] * 3
 
-    for name in "train-workers-0", "train-workers-1":
-        await scene.source.api.merge(
-            path(scene.namespace, name, "jobs"), {"spec": {"backoffLimit": 9}}
-        )
+    if remedy == "advice":
+        for command in advice[1].split(" && "):
+            await scene.source.kubectl(*shlex.split(command)[1:])
+    else:
+        for name in "train-workers-0", "train-workers-1":
+            job = path(scene.namespace, name, "jobs")
+            await scene.source.api.merge(job, {"spec": {"backoffLimit": 9}})
 
     await scene.wait_until_running(["mcs-c3"] * 4)
