@@ -67,6 +67,7 @@ ALIAS_PORTS: Final = range(20_000, 30_000)
 """The ports on which the relay accepts connections to the Services of sources."""
 EXCLUDE_FROM_BACKUP: Final = {"velero.io/exclude-from-backup": "true"}
 """The labels that make Velero skip an object that mcs recreates, and that only mcs may create."""
+OUT_OF_SERVICE_TAINT: Final = "node.kubernetes.io/out-of-service"
 VIRTUAL_NODE_TAINT: Final = "virtual-kubelet.io/provider"
 PROVIDER: Final = "mcs"
 DEFAULT_DOMAIN: Final = "multicluster.admiralty.io"

@@ -61,6 +61,7 @@ class Demotion(Enum):
 
     Attributes:
         RETRY_ORDER: The cluster has failed to start the pod (see `constraints.backoff`).
+        SILENT: The cluster has missed heartbeats.
         STAGES: A constraint, such as topology spread, tries the chosen cluster first (see
             `Constraint.list_stages`).
         GROUP_SIZE: The cluster has no room for the whole group.
@@ -69,6 +70,7 @@ class Demotion(Enum):
     """
 
     RETRY_ORDER = auto()
+    SILENT = auto()
     STAGES = auto()
     GROUP_SIZE = auto()
     OTHER_MEMBERS = auto()
@@ -237,7 +239,7 @@ class TrialCycle:
             node = evaluator.compute_class_fit(stage, name).node
             result.clusters[name] = result.clusters[name]._replace(node=node)
         demoted = {
-            name: Demotion.RETRY_ORDER if _failed_later(pods, name, target) else Demotion.STAGES
+            name: self._explain_order([pods], name, target)
             for name in self._list_better_clusters(result, target)
         }
         room, rules = _get_room([placed], fits=target in scores), evaluator.list_stage_rules(pods)
@@ -255,8 +257,7 @@ class TrialCycle:
         demoted = {}
         for name in self._list_better_clusters(result, target):
             if name in skipped:
-                has_failed = any(_failed_later(pods, name, target) for pods in classes)
-                demoted[name] = Demotion.RETRY_ORDER if has_failed else Demotion.STAGES
+                demoted[name] = self._explain_order(classes, name, target)
             elif may_span or self._fit_together(classes, name):
                 demoted[name] = Demotion.OTHER_MEMBERS
             else:
@@ -326,6 +327,16 @@ class TrialCycle:
             for name, score in scores.items()
             if (-score, name) < chosen and result.clusters[name].verdict == Fits()
         ]
+
+    def _explain_order(
+        self, classes: Sequence[EquivalenceClass], cluster: str, target: str
+    ) -> Demotion:
+        """Return why `target` was tried before a cluster with a better score."""
+        silent = self.evaluator.silent - {classes[0].key.source}
+        if cluster in silent and target not in silent:
+            return Demotion.SILENT
+        has_failed = any(_failed_later(pods, cluster, target) for pods in classes)
+        return Demotion.RETRY_ORDER if has_failed else Demotion.STAGES
 
     def _fit_together(self, classes: Sequence[EquivalenceClass], cluster: str) -> bool:
         free = FreeGangCapacity(self.evaluator, grows=False)

@@ -417,6 +417,8 @@ class PlacementWithdrawn(PlacementDecision, tag="placement.withdrawn", frozen=Tr
         node: For a local pod whose agent cannot hold it, the virtual node to bind the pod to.
             Without a node, a withdrawn local pod becomes a waiting proxy again.
         gang_failure: The reason, if the pod is withdrawn because its gang cannot start as a whole.
+        is_revoked: Whether the placement ends without a report of its target, because the source
+            has never sent the pod's manifest there.
     """
 
     reason: TerminationCause
@@ -424,6 +426,7 @@ class PlacementWithdrawn(PlacementDecision, tag="placement.withdrawn", frozen=Tr
     unstarted_only: bool = False
     node: str = ""
     gang_failure: GangFailure | None = None
+    is_revoked: bool = False
 
 
 class DelegateUpdated(PlacementDecision, tag="delegate.updated", frozen=True, kw_only=True):
@@ -436,7 +439,7 @@ class DelegateUpdated(PlacementDecision, tag="delegate.updated", frozen=True, kw
 
 
 class ProxyEvicted(ProxyDecision, tag="proxy.evicted", frozen=True, kw_only=True):
-    """The decision to delete a proxy because its delegate is being deleted from outside mcs.
+    """The decision to delete a proxy because its delegate was deleted or cannot be removed.
 
     The proxy's controller can then replace it.
     """
@@ -533,6 +536,7 @@ class PlacementRestated(PlacementDecision, tag="placement.restated", frozen=True
     uses_source_identity: bool = False
     preferred_node: str = ""
     avoids: tuple[str, ...] = ()
+    is_revoked: bool = False
 
 
 class CompactionCompleted(Event, tag="compaction.completed", frozen=True, kw_only=True):

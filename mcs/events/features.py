@@ -41,6 +41,7 @@ class SchemaFeatures(NamedTuple):
         shared_reasons: A deferral applies to all pods of an equivalence class.
         topology_everywhere: Topology rules also apply to inferred groups and to relocation.
         overdue_objects: An inferred group waits for a member that lacks a ConfigMap or a Secret.
+        failover: Failed and silent clusters come last, and a placement can be revoked.
         group_recovery: A group that runs only in part restarts in a cluster where it fits.
     """
 
@@ -67,6 +68,7 @@ class SchemaFeatures(NamedTuple):
     shared_reasons: Annotated[bool, 12]
     topology_everywhere: Annotated[bool, 12]
     overdue_objects: Annotated[bool, 13]
+    failover: Annotated[bool, 13]
     group_recovery: Annotated[bool, 13]
 
 

@@ -225,11 +225,25 @@ class ObjectGone(Event, tag="object.gone", frozen=True, kw_only=True):
 
 
 class VirtualNodeObserved(Event, tag="virtualnode.observed", frozen=True, kw_only=True):
-    """A report that the virtual node for `target` changed in the reporting source cluster."""
+    """A report that the virtual node for `target` changed in the reporting source cluster.
+
+    `out_of_service` is true if the node has the taint `node.kubernetes.io/out-of-service`.
+    """
 
     target: str
     cordoned: bool = False
     present: bool = True
+    out_of_service: SinceSchema13[bool] = False
+
+
+class UnsentManifest(EventPart, frozen=True, kw_only=True):
+    """A source's statement that the target of a placement has not received the pod's manifest.
+
+    `is_final` is true if the source has read the placement's withdrawal, and so will never send it.
+    """
+
+    placement: str
+    is_final: bool = False
 
 
 class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
@@ -256,6 +270,7 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
         deadline_s: The longest time for which the pod can occupy a node, or 0 if there is no limit.
             It is the sum of `activeDeadlineSeconds` and the termination grace period.
         workload: The pod's controller as `KIND/NAME`, or the Deployment of its ReplicaSet.
+        unsent: The pod's placement, if its target is overdue in requesting the manifest.
     """
 
     uid: str
@@ -282,6 +297,7 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
     deadline_s: SinceSchema9[Count] = 0
     workload: SinceSchema10[str] = ""
     is_overdue: SinceSchema13[bool] = False
+    unsent: SinceSchema13[UnsentManifest | None] = None
 
 
 class ProxyDeleting(Event, tag="proxy.deleting", frozen=True, kw_only=True):

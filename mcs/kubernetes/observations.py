@@ -63,7 +63,7 @@ from mcs.kubernetes.status.delegate_start import (
     has_delegate_started,
 )
 from mcs.kubernetes.status.reported_status import build_reported_status
-from mcs.names import SCHEDULER_NAME, Keys, PlacementId
+from mcs.names import OUT_OF_SERVICE_TAINT, SCHEDULER_NAME, Keys, PlacementId
 from mcs.quantities import Resources, parse_all
 
 POOL_LABELS: Final = (
@@ -123,7 +123,11 @@ def observe_virtual_node(node: Node, keys: Keys) -> VirtualNodeObserved | None:
     target = (node.metadata.labels or {}).get(keys.target_label, "")
     if not is_virtual_node(node) or not target:
         return None
-    return VirtualNodeObserved(target=target, cordoned=bool(node.spec.unschedulable))
+    return VirtualNodeObserved(
+        target=target,
+        cordoned=bool(node.spec.unschedulable),
+        out_of_service=any(each.key == OUT_OF_SERVICE_TAINT for each in node.spec.taints or ()),
+    )
 
 
 def observe_pod(pod: Pod) -> PodObserved | None:

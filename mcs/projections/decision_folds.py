@@ -29,6 +29,7 @@ from mcs.events.decisions import (
 )
 from mcs.names import VIRTUAL_NODE_PREFIX
 from mcs.projections.backoff import NodePoolBackoffKey
+from mcs.projections.failed_attempts import back_off_from_target, record_revocation
 from mcs.projections.failed_gangs import record_gang_failure
 from mcs.projections.group_records import GroupRecordsDump
 from mcs.projections.groups import GroupMembers
@@ -94,8 +95,7 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
             state.ledger.apply(event)
             state.backlog.refresh_phase_and_indexes(event.uid)
         case ProxyEvicted():
-            state.ledger.mark_evicted(event.placement)
-            state.backlog.mark_ended(event.uid)
+            _evict(state, event)
         case ProxyReleased():
             state.ledger.apply(event)
             state.inventory.cancel_booking(event.placement)
@@ -154,6 +154,15 @@ def _fold_node_reservation(state: ProjectionTables, event: NodesReserved | Nodes
     state.backlog.queue.changes.add(event.uid)
 
 
+def _evict(state: ProjectionTables, event: ProxyEvicted) -> None:
+    placement = state.ledger.placements.get(event.placement)
+    if placement is not None and event.reason is TerminationCause.CANNOT_START:
+        # The replacement is a new pod, which would otherwise go to the same node.
+        back_off_from_target(state, placement)
+    state.ledger.mark_evicted(event.placement)
+    state.backlog.mark_ended(event.uid)
+
+
 def _withdraw(state: ProjectionTables, event: PlacementWithdrawn) -> None:
     placement = state.ledger.apply(event)
     pool = state.inventory.get_pool_to_scale_up(event.placement)
@@ -165,6 +174,8 @@ def _withdraw(state: ProjectionTables, event: PlacementWithdrawn) -> None:
     if proxy is not None and failure is not None and failure.evicts:
         record_gang_failure(state, proxy, event.target, failure.problem)
         state.groups.record_eviction(proxy.group_key, state.elapsed_ms)
+    if placement is not None and event.is_revoked:
+        record_revocation(state, placement)
     state.backlog.note_placement_change(event.uid)
     if event.node:
         state.backlog.pin_to_target(event.uid, event.node.removeprefix(VIRTUAL_NODE_PREFIX))

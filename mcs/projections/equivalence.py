@@ -51,7 +51,7 @@ class EquivalenceKey(msgspec.Struct, frozen=True, order=True, cache_hash=True, g
         needs: The objects that their target must have.
         missing: The objects that their source lacks.
         problem: The reason why no cluster can run them, if there is one.
-        tried: The clusters that failed to run them but are not backed off, earliest failure first.
+        tried: The clusters that failed to run them, earliest failure first.
         awaits_node: Whether the autoscaler of their source is adding nodes for them.
         uses_target_identity: Whether they decline a ServiceAccount that their source lends.
         deadline_s: Their `Proxy.deadline_s`, rounded up so that similar pods share a class.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from mcs.kubernetes.status.delegate_start import find_permanent_refusal
+from mcs.projections.backoff import TargetBackoffKey
 from mcs.projections.placement import Placement
 from mcs.projections.proxy import FOREVER_MS, Proxy
 from mcs.projections.tables import ProjectionTables
@@ -23,15 +24,35 @@ def record_failed_attempt(state: ProjectionTables, placement: Placement, namespa
         return
     backoff = proxy.backoff[placement.target]
     backoff.attempt = placement.attempt
+    backoff.keeps_order = state.features.failover
     if _is_retry_useless(proxy, placement):
         backoff.until_ms = backoff.wait_ms = FOREVER_MS
     elif proxy.may_wait_locally:
         # The source cannot bind the pod while another cluster is being tried. Back off from all
         # failed clusters at the same time, so that the source gets a turn between two retries.
         turn_ms = min(backoff.wait_ms, policy.stuck_after_s * 1000 + first_ms)
-        for other in proxy.backoff.values():
+        for cluster, other in proxy.backoff.items():
+            changed = state.objects.get_last_change_sequence(cluster, namespace)
+            if state.features.failover and changed > other.known_objects and not other.is_permanent:
+                # The change has ended the earlier back-off, but must not cancel the source's turn.
+                other.until_ms, other.known_objects = 0, changed
             other.until_ms = max(other.until_ms, state.elapsed_ms + turn_ms)
     state.backlog.refresh_phase_and_indexes(placement.uid)
+
+
+def record_revocation(state: ProjectionTables, placement: Placement) -> None:
+    """Free the booking of a revoked placement, and count that placement as a failed attempt."""
+    state.inventory.free_allocation(placement.id)
+    if not state.is_silent(placement.target):
+        # The target sends heartbeats, so nothing else would keep new pods away from it.
+        back_off_from_target(state, placement)
+    record_failed_attempt(state, placement, placement.namespace)
+
+
+def back_off_from_target(state: ProjectionTables, placement: Placement) -> None:
+    """Keep all pods of a failed placement's source and namespace out of its target for a while."""
+    key = TargetBackoffKey(placement.target, placement.source, placement.namespace)
+    state.back_off(key, placement.problem)
 
 
 def _is_retry_useless(proxy: Proxy, placement: Placement) -> bool:

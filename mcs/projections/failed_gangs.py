@@ -47,7 +47,9 @@ def inherit_gang_failures(state: ProjectionTables, member: Proxy) -> None:
     )
     # Negative attempt numbers put these failures before the member's own attempts.
     for attempt, cluster in enumerate(oldest_first, -len(oldest_first)):
-        member.backoff[cluster] = msgspec.structs.replace(failures[cluster], attempt=attempt)
+        member.backoff[cluster] = msgspec.structs.replace(
+            failures[cluster], attempt=attempt, keeps_order=state.features.failover
+        )
 
 
 def _get_recent_failures(state: ProjectionTables, name: GroupName) -> dict[str, Backoff]:

@@ -30,6 +30,7 @@ from mcs.events.observations import (
     DelegateGone,
     DelegateObserved,
     DelegateRejected,
+    UnsentManifest,
 )
 from mcs.names import split_placement_id
 from mcs.projections.digest import TableDigest
@@ -161,6 +162,23 @@ class Ledger:
             placement.evicted = True
             self._update_attention(placement)
             self._digest.mark_changed(id)
+
+    def record_unsent_manifest(self, uid: str, unsent: UnsentManifest | None, now_ms: int) -> bool:
+        """Record a source's statement about a pod's manifest, and return whether it is new."""
+        live = self.get_live_placement(uid)
+        if live is None:
+            return False
+        if unsent and (unsent.placement != live.id or live.seen or live.runs_locally):
+            unsent = None
+        if unsent and unsent.is_final and live.should_delegate_run:
+            unsent = UnsentManifest(placement=live.id)
+        if unsent == live.unsent:
+            return False
+        live.unsent = unsent
+        live.since_ms = (live.since_ms or now_ms) if live.problem else 0
+        self._update_attention(live)
+        self._digest.mark_changed(live.id)
+        return True
 
     def clear_creation_errors(self) -> None:
         """Clear the error messages of placements whose delegate could not be created yet.
@@ -303,6 +321,7 @@ def _withdraw(placement: Placement, event: PlacementWithdrawn) -> None:
     if event.node:
         placement.node = event.node
     placement.gang_failure = event.gang_failure or placement.gang_failure
+    placement.is_revoked = placement.is_revoked or event.is_revoked
     # An agent that starts late may read the withdrawal without having read the `PodPlaced` event,
     # so copy the cluster and pod names from the withdrawal too.
     _copy_names(placement, event)
@@ -329,6 +348,7 @@ def _restate(placement: Placement, event: PlacementRestated) -> None:
     placement.started = placement.started or event.started
     placement.deleting = placement.deleting or event.deleting
     placement.evicted = placement.evicted or event.evicted
+    placement.is_revoked = placement.is_revoked or event.is_revoked
     placement.end = placement.end or event.end
     placement.gang = event.gang
     placement.gang_failure = event.gang_failure

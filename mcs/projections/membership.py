@@ -84,6 +84,7 @@ class ClusterMember(msgspec.Struct):
         left: Whether the agent shut down.
         removing: Whether an operator requested the removal, and the scheduler has yet to decide it.
         cordons: For each target, whether its virtual node in this cluster is cordoned.
+        out_of_service: The targets whose virtual node in this cluster has the out-of-service taint.
         conflicting_uid: The UID of another cluster that tried to join under this name.
     """
 
@@ -104,6 +105,7 @@ class ClusterMember(msgspec.Struct):
     cordons: dict[str, bool] = {}
     conflicting_uid: str = ""
     heartbeat: ClusterHeartbeat = ClusterHeartbeat()
+    out_of_service: tuple[str, ...] = ()
 
     @property
     def is_capacity_known(self) -> bool:
@@ -198,6 +200,13 @@ class Membership:
     def cordon_virtual_node(self, source: str, target: str, *, cordoned: bool) -> None:
         """Record whether the virtual node for a target is cordoned in a source."""
         self.members[source].cordons[target] = cordoned
+        self._digest.mark_changed(source)
+
+    def record_out_of_service(self, source: str, target: str, *, is_tainted: bool) -> None:
+        """Record whether the virtual node for a target has the out-of-service taint in a source."""
+        member = self.members[source]
+        others = set(member.out_of_service) - {target}
+        member.out_of_service = tuple(sorted(others | {target} if is_tainted else others))
         self._digest.mark_changed(source)
 
     def apply_command(self, event: OperatorCommanded) -> None:

@@ -153,6 +153,8 @@ def _fold_virtual_node(
     state: ProjectionTables, frame: ObservationFrame, _: int, event: VirtualNodeObserved
 ) -> None:
     state.membership.cordon_virtual_node(frame.cluster, event.target, cordoned=event.cordoned)
+    is_tainted = event.out_of_service and event.present and state.features.failover
+    state.membership.record_out_of_service(frame.cluster, event.target, is_tainted=is_tainted)
 
 
 def _fold_resync_started(
@@ -200,6 +202,9 @@ def _fold_proxy(
                 # running pod a second time.
                 return None
             _observe_proxy(state, frame, resync, event)
+            unsent = event.unsent if event.unsent and state.features.failover else None
+            if proxy and state.ledger.record_unsent_manifest(event.uid, unsent, state.elapsed_ms):
+                state.backlog.note_placement_change(event.uid)
         case ProxyDeleting():
             state.backlog.mark_deleting(event.uid, event.grace_s)
         case ProxyGone():
@@ -255,6 +260,9 @@ def _fold_delegate(
     assert placement is not None
     if placement.stage >= ENDED and not had_ended:
         _record_gang_success(state, placement)
+    if placement.is_revoked:
+        # The revocation has already ended this attempt, and the pod may run elsewhere by now.
+        return None
     state.backlog.note_placement_change(placement.uid)
     match event:
         case DelegateDelayed():

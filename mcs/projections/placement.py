@@ -11,7 +11,7 @@ from enum import IntEnum
 import msgspec
 
 from mcs.events.groups import GangFailure, GangStart
-from mcs.events.observations import DelegateObserved, End, Phase
+from mcs.events.observations import DelegateObserved, End, Phase, UnsentManifest
 from mcs.projections.added_fields import mark_fields_always_hashed
 
 
@@ -88,6 +88,9 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         uses_source_identity: Whether the delegate gets tokens of its ServiceAccount in the source.
         preferred_node: The node that the target's kube-scheduler should prefer, if any.
         avoids: The nodes that the delegate must not use, because other pods have reserved them.
+        unsent: The source's statement that the target lacks the manifest. Only schedulers know it.
+        is_revoked: Whether the placement has ended because the target never got the manifest. The
+            stage stays `DECIDED` until the target confirms that it has given up.
     """
 
     id: str
@@ -120,6 +123,8 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
     uses_source_identity: bool = False
     preferred_node: str = ""
     avoids: tuple[str, ...] = ()
+    unsent: UnsentManifest | None = None
+    is_revoked: bool = False
 
     @property
     def runs_locally(self) -> bool:
@@ -165,7 +170,7 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
 
         A proxy has at most one live placement (invariant I1).
         """
-        return self.stage < REJECTED and self.intent is not RELEASED
+        return self.stage < REJECTED and self.intent is not RELEASED and not self.is_revoked
 
     @property
     def holds_capacity(self) -> bool:
@@ -189,7 +194,7 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
     @property
     def is_delegate_stuck(self) -> bool:
         """Whether the delegate currently cannot be created or started."""
-        return self.stage <= PENDING and self.intent is not RELEASED and bool(self.problem)
+        return self.stage <= PENDING and bool(self.problem) and self.live
 
     @property
     def is_rejected_by_kubelet(self) -> bool:
@@ -199,7 +204,7 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
     @property
     def ended_without_running(self) -> bool:
         """Whether the delegate is gone and never ran, so that the pod can be placed again."""
-        if self.stage is REJECTED or self.end is End.NEVER_CREATED:
+        if self.stage is REJECTED or self.end is End.NEVER_CREATED or self.is_revoked:
             return True
         withdrawn = self.intent is WITHDRAWN_IF_UNSTARTED and not self.started
         return self.stage is GONE and (withdrawn or self.is_rejected_by_kubelet)
@@ -211,6 +216,9 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
             return self.gang_failure.problem
         if self.seen is not None:
             return self.seen.problem
+        if (self.unsent or self.is_revoked) and not self.message:
+            # This text becomes part of decisions, so it must not be reworded.
+            return "the agent of the cluster has not requested the pod"
         return "" if self.stage is REJECTED else self.message
 
     @property

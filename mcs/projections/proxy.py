@@ -108,6 +108,7 @@ class Backoff(msgspec.Struct, gc=False):
         reason: The failure that caused it.
         known_objects: The sequence of the last change to such an object before the failure.
         attempt: The number of the pod's placement that failed, or 0 if that was not recorded.
+        keeps_order: Whether the cluster stays behind the untried ones if the back-off ends early.
     """
 
     until_ms: int
@@ -115,6 +116,7 @@ class Backoff(msgspec.Struct, gc=False):
     reason: str
     known_objects: int = 0
     attempt: int = 0
+    keeps_order: bool = False
 
     @classmethod
     def create_next(

@@ -194,9 +194,10 @@ class SchedulingQueue:
         for cluster, backoff in sorted(proxy.backoff.items()) if proxy.backoff else ():
             # While the source's autoscaler adds a node for the pod, clusters that have already
             # failed stay backed off. Another attempt would keep the pod from the new node.
-            if backoff.until_ms > self.now_ms or proxy.awaits_node:
+            is_blocked = backoff.until_ms > self.now_ms or proxy.awaits_node
+            if is_blocked:
                 blocked.append((cluster, backoff.reason, backoff.known_objects))
-            elif backoff.attempt:
+            if backoff.attempt and (backoff.keeps_order or not is_blocked):
                 tried.append((backoff.attempt, cluster))
         return EquivalenceKey(
             source=proxy.source,

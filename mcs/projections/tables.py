@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from mcs.events.decisions import NodesReserved, Policy
 from mcs.events.event import LogPosition
 from mcs.events.features import SCHEMAS_WITH_NEW_STATE, SchemaFeatures, get_features
@@ -15,6 +17,9 @@ from mcs.projections.membership import Membership
 from mcs.projections.objects import ReferencedObjects
 from mcs.projections.proxy import Backoff
 from mcs.projections.run_history import RunHistory
+
+_SILENT_AFTER_MS: Final = 12_000
+"""Two heartbeat intervals and a margin, which is 30% of the default `Policy.lost_after_s`."""
 
 
 class ProjectionTables:
@@ -63,6 +68,16 @@ class ProjectionTables:
     def features(self) -> SchemaFeatures:
         """The switches of the activated schema version."""
         return get_features(self.schema)
+
+    def is_silent(self, cluster: str) -> bool:
+        """Return whether a cluster's agent has stopped or has missed heartbeats."""
+        member = self.membership.members.get(cluster)
+        if member is None or not self.features.failover:
+            return False
+        # An operator who expects longer gaps between heartbeats raises `lost_after_s`.
+        lost_ms = self.policy.lost_after_s * 1000
+        limit_ms = min(max(_SILENT_AFTER_MS, lost_ms * 3 // 10), lost_ms)
+        return member.left or self.elapsed_ms - member.last_seen_ms > limit_ms
 
     def back_off(self, key: TargetBackoffKey | NodePoolBackoffKey, reason: str) -> None:
         """Back off a target or node pool that failed to start a pod."""

@@ -51,6 +51,7 @@ from mcs.text.tenancy import describe_closed_pools, describe_source_limit
 
 _DEMOTIONS: Final = {
     Demotion.RETRY_ORDER: ", but an earlier attempt failed here, so {target} comes first",
+    Demotion.SILENT: ", but it has missed heartbeats, so {target} comes first",
     Demotion.STAGES: ", but {target} comes first because of the {rules}",
     Demotion.GROUP_SIZE: ", but not for the whole group",
     Demotion.OTHER_MEMBERS: ", but {target} comes first because of the group's other members",

@@ -176,6 +176,8 @@ def _describe_placement(
             return build_text(name, " ", wait("is waiting"), ": ", reasons, scope)
         case PlacementWithdrawn():
             unless = ", unless it has started" if event.unstarted_only else ""
+            if event.is_revoked:
+                unless = ", and its manifest was never sent"
             if failure := event.gang_failure:
                 unless = f"{', to be evicted' if failure.evicts else unless} ({failure.problem})"
             where: list[TextPiece] = [

@@ -205,6 +205,7 @@ def _describe_virtual_node(event: VirtualNodeObserved) -> StyledText:
     state: TextPiece = good("present") if event.present else bad("gone")
     name = node(format_virtual_node_name(event.target))
     cordon: tuple[TextPiece, ...] = (", ", wait("cordoned")) if event.cordoned else ()
+    cordon += (", ", bad("out of service")) if event.out_of_service else ()
     return build_text("virtual node ", name, " for ", cluster(event.target), " is ", state, *cordon)
 
 
@@ -225,6 +226,8 @@ def _describe_proxy(event: ProxyObserved | ProxyDeleting | ProxyGone) -> StyledT
                 details += [", ", wait(f"gated by {', '.join(event.gates)}")]
             if event.priority:
                 details.append(f", priority {event.priority}")
+            if event.unsent:
+                details += [", ", wait("not requested by its target")]
             if event.missing:
                 details += [", ", bad(f"missing {', '.join(map(str, event.missing))}")]
             if event.group is not None and event.group.inferred:

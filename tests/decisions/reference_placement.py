@@ -53,17 +53,26 @@ class ReferencePlacement:
         waiting = [state.backlog.proxies[uid] for _, _, uid in state.backlog.queue.waiting]
         eligible = [proxy for proxy in waiting if self.source_is_available(proxy)]
         growing = self.prospects()
+        everywhere = self.targets
         for proxy in eligible:
-            self.place(proxy)
-            if proxy.uid not in self.placed:
-                self.preempt(proxy)
-            if proxy.uid not in self.placed and self.has_waited(proxy):
-                self.nodes = growing
-                self.place(proxy)
-                self.nodes = real
+            responsive = [m for m in everywhere if m.name == proxy.source or not self.is_silent(m)]
+            for self.targets in responsive, everywhere:
+                if proxy.uid not in self.placed:
+                    self.place(proxy)
+                if proxy.uid not in self.placed:
+                    self.preempt(proxy)
+                if proxy.uid not in self.placed and self.has_waited(proxy):
+                    self.nodes = growing
+                    self.place(proxy)
+                    self.nodes = real
         for proxy in eligible:
             if proxy.uid not in self.placed:
                 self.reasons[proxy.uid] = self.verdicts(proxy)
+
+    def is_silent(self, member):
+        silence_s = (self.state.elapsed_ms - member.last_seen_ms) / 1000
+        lost_s = self.state.policy.lost_after_s
+        return silence_s > lost_s or silence_s > max(12, 0.3 * lost_s)
 
     def source_is_available(self, proxy):
         home = self.state.membership.members.get(proxy.source)

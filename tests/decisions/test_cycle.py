@@ -180,7 +180,7 @@ def test_a_pod_that_one_target_rejects_is_placed_in_another_cluster():
 
 
 def test_a_delegate_that_cannot_start_within_the_relocation_timeout_is_withdrawn():
-    world = two_clusters(stuck_after_s=30, max_gap_s=100)
+    world = two_clusters(stuck_after_s=30, max_gap_s=100, lost_after_s=1000)
     world.proxies("c1", proxy())
     world.cycle()
     world.delegates("c2", "c1", delegate("u1.1", problem="0/3 nodes"))
@@ -196,7 +196,7 @@ def test_a_delegate_that_cannot_start_within_the_relocation_timeout_is_withdrawn
 
 
 def test_a_pod_is_placed_again_only_after_its_withdrawn_delegate_is_gone_i1():
-    world = two_clusters(stuck_after_s=30, max_gap_s=100)
+    world = two_clusters(stuck_after_s=30, max_gap_s=100, lost_after_s=1000)
     world.proxies("c1", proxy())
     world.cycle()
     world.delegates("c2", "c1", delegate("u1.1", problem="0/3 nodes"))
@@ -211,7 +211,7 @@ def test_a_pod_is_placed_again_only_after_its_withdrawn_delegate_is_gone_i1():
 
 
 def test_a_delegate_keeps_running_if_it_starts_before_its_withdrawal_takes_effect():
-    world = two_clusters(stuck_after_s=30, max_gap_s=100)
+    world = two_clusters(stuck_after_s=30, max_gap_s=100, lost_after_s=1000)
     world.proxies("c1", proxy())
     world.cycle()
     world.delegates("c2", "c1", delegate("u1.1", problem="0/3 nodes"))

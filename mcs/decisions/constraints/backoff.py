@@ -2,7 +2,8 @@
 
 The scheduler's model of a cluster can be wrong, so the cluster with the best score may fail again
 and again. Clusters that were never tried therefore come first, whatever their score. The others
-follow in the order of their last failure, so that every cluster gets its turn.
+follow in the order of their last failure, so that every cluster gets its turn. A cluster that has
+missed heartbeats comes after all of them (see `Evaluator.silent`).
 """
 
 from __future__ import annotations

@@ -86,6 +86,8 @@ class Evaluator:
 
     Attributes:
         clusters: The names of the targets, sorted.
+        silent: The targets that have missed heartbeats, but are not excluded as lost or stopped.
+            They get a pod of another cluster only if it fits nowhere else.
         queue: The order of the waiting pods.
         limits: The constraint that applies the resource limits of each source. It is exposed
             because reservations also count against these limits.
@@ -101,6 +103,11 @@ class Evaluator:
         self.clusters = tuple(
             sorted(each.name for each in members if not each.removed and "target" in each.roles)
         )
+        self.silent = frozenset(
+            each.name
+            for each in members
+            if not (each.lost or each.left or each.removed) and state.is_silent(each.name)
+        ).intersection(self.clusters)
         self.real = NodeChooser(state, state.inventory, self.clusters, is_private=is_private)
         self.scores = self.real.scores
         self.running = RunningPods(state, self.scores)

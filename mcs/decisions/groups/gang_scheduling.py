@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import compress
+from itertools import compress, product
 from typing import NamedTuple
 
 import msgspec
@@ -222,7 +222,7 @@ def list_clusters_to_skip(
 ) -> Iterator[set[str]]:
     """Yield the set of clusters to skip in each successive attempt to place a group.
 
-    Early attempts skip the clusters that failed to start the group (see `constraints.backoff`).
+    Early attempts skip the clusters that are silent or have failed (see `constraints.backoff`).
     """
     clusters = set(evaluator.clusters)
     others = clusters - {group_cluster} if group_cluster else set()
@@ -234,10 +234,11 @@ def list_clusters_to_skip(
     # `book_members` also limits each member to the clusters of its least restricted stage.
     stages = (list(evaluator.list_stages(pods))[:-1] for pods in dict.fromkeys(classes))
     narrower = dict.fromkeys(map(evaluator.list_allowed_clusters, next(filter(None, stages), [])))
-    for stage in list_search_stages(oldest):
-        skipped = others
+    without_silent = dict.fromkeys((evaluator.silent - {oldest.key.source}, frozenset[str]()))
+    for silent, stage in product(without_silent, list_search_stages(oldest)):
+        skipped = others | silent
         if stage is not oldest:
-            skipped = others | (clusters - set(evaluator.list_allowed_clusters(stage)))
+            skipped |= clusters - set(evaluator.list_allowed_clusters(stage))
         for allowed in narrower:
             yield skipped | clusters.difference(allowed)
         yield skipped
@@ -333,7 +334,7 @@ def book_in_other_cluster(
     excluded: Collection[str],
     capacity: GroupCapacity,
 ) -> str:
-    """Book nodes for one pod of each class in a single cluster that is not `excluded`.
+    """Book nodes for one pod of each class in a single cluster that is not excluded or silent.
 
     Returns:
         The name of that cluster, or an empty string if the pods fit in no other cluster.
@@ -343,7 +344,7 @@ def book_in_other_cluster(
         classes = [variants[pods] for pods in classes]
         if len(classes) == 1:
             classes = [evaluator.get_widest_stage(classes[0])]
-    places = book_members(evaluator, classes, excluded, capacity)
+    places = book_members(evaluator, classes, evaluator.silent.union(excluded), capacity)
     return places[0].cluster if places else ""
 
 

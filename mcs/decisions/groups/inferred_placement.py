@@ -300,4 +300,8 @@ def _choose_cluster_for_most_members(
     for pods, count in counts.items():
         room = np.minimum(evaluator.count_placeable(evaluator.get_widest_stage(pods)), count)
         fitting.update(dict(zip(evaluator.clusters, room.tolist(), strict=True)))
-    return min(+fitting, key=lambda name: (-fitting[name], name), default="")
+    names = set(+fitting)
+    if evaluator.features.failover:
+        attempts = (names - each for each in list_clusters_to_skip(evaluator, [*counts], ""))
+        names = next(filter(None, attempts), names)
+    return min(names, key=lambda name: (-fitting[name], name), default="")

@@ -77,6 +77,7 @@ class Placer:
         self._state = evaluator.state
         self._evaluator = evaluator
         self._budget = budget
+        self._without_silent: dict[EquivalenceClass, EquivalenceClass] = {}
         self._builder = PlacementBuilder(evaluator, self.preemption)
 
     def try_pod(self, turn: Turn) -> Attempt | None:
@@ -92,7 +93,8 @@ class Placer:
     def choose(self, pods: EquivalenceClass, proxy: Proxy) -> NodeChoice | None:
         """Choose a node for a pod, trying its variants from the most to the least restricted."""
         evaluator = self._evaluator
-        for stage in self.list_stages(pods) if pods.key.tried else evaluator.list_stages(pods):
+        has_order = pods.key.tried or evaluator.silent
+        for stage in self.list_stages(pods) if has_order else evaluator.list_stages(pods):
             if stage.constraints is not pods.constraints:
                 # A stage with its own node constraints, such as the zones of a spread rule, is
                 # expensive. It is built again for every pod, and needs its own node filter.
@@ -114,8 +116,20 @@ class Placer:
         return choice
 
     def list_stages(self, pods: EquivalenceClass) -> Iterable[EquivalenceClass]:
-        """Return the variants of a class to try. The first ones skip clusters that have failed."""
-        return chain.from_iterable(map(self._evaluator.list_stages, list_search_stages(pods)))
+        """Yield the variants of a class to try. The first ones skip failed and silent clusters."""
+        evaluator, variants = self._evaluator, self._without_silent
+        stages = chain.from_iterable(map(evaluator.list_stages, list_search_stages(pods)))
+        # Silent clusters are skipped only after the constraints have built their stages, because
+        # the replicas in those clusters still count for topology rules.
+        silent, postponed = evaluator.silent - {pods.key.source}, []
+        for stage in stages:
+            if silent:
+                postponed.append(stage)
+                # The evaluator caches its results by variant, so all pods of a class share one.
+                if stage not in variants:
+                    variants[stage] = stage.skip_clusters(silent)
+            yield variants.get(stage, stage)
+        yield from postponed
 
     def _place(self, turn: Turn, proxy: Proxy, choice: NodeChoice) -> Attempt | None:
         if self._shares.postponed and not self._shares.try_overtake([(turn.pods, choice)]):

@@ -237,7 +237,7 @@ def _is_late(state: State, placement: Placement) -> bool:
 def _is_leaving(state: State, proxy: Proxy, placement: Placement) -> bool:
     """Return whether a pod is not worth moving because it is ending or its target is lost."""
     target = state.membership.members.get(placement.target)
-    if target is None or target.lost:
+    if target is None or target.lost or (placement.unsent and state.is_silent(target.name)):
         return True
     return proxy.may_need_cleanup or placement.deleting or placement.is_rejected_by_kubelet
 

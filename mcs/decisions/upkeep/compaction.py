@@ -141,4 +141,5 @@ def _restate(placement: Placement) -> PlacementRestated:
         uses_source_identity=placement.uses_source_identity,
         preferred_node=placement.preferred_node,
         avoids=placement.avoids,
+        is_revoked=placement.is_revoked,
     )

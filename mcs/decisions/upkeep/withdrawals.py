@@ -3,6 +3,10 @@
     proxy deleted or gone, delegate may exist    PlacementWithdrawn, with the proxy's grace period
     proxy deleted, no delegate left              ProxyReleased
     an operator releases a deleted proxy         ProxyReleased, although its delegate may exist
+    deleted, target lost and out of service      the same
+    a silent target lacks the manifest           PlacementWithdrawn, only if it has not started
+    withdrawn, and the manifest was never sent   PlacementWithdrawn, which revokes the placement
+    a replica's withdrawn delegate does not end  ProxyEvicted
     delegate deleted from outside mcs            ProxyEvicted
     a kubelet refused the delegate               PlacementWithdrawn, only if it has not started
     target removed                               ProxyReleased
@@ -12,6 +16,10 @@ The module `relocation` withdraws stuck delegates that fit in another cluster.
 """
 
 from __future__ import annotations
+
+from typing import Final
+
+import msgspec
 
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.events.decisions import (
@@ -24,6 +32,9 @@ from mcs.events.decisions import (
 from mcs.projections.placement import Placement, PlacementDesiredState
 from mcs.projections.proxy import Proxy, ReleaseState
 from mcs.projections.state import State
+
+_REPLICA_WORKLOADS: Final = ("Deployment/", "ReplicaSet/")
+"""The workloads that replace a pod at no cost, and while that pod is still terminating."""
 
 
 def decide_withdrawals(state: State, budget: CycleBudget) -> bool:
@@ -45,7 +56,7 @@ def _decide_proxy_end(state: State, proxy: Proxy) -> Decision | None:
         return None
     live = state.ledger.get_live_placement(proxy.uid)
     if live is not None:
-        if proxy.release is ReleaseState.REQUESTED and proxy.deleting:
+        if proxy.deleting and _is_release_requested(state, proxy, live):
             return build_release(proxy, live, TerminationCause.OPERATOR)
         if not (proxy.deleting or proxy.gone):
             return None
@@ -67,6 +78,14 @@ def _decide_proxy_end(state: State, proxy: Proxy) -> Decision | None:
     return None
 
 
+def _is_release_requested(state: State, proxy: Proxy, live: Placement) -> bool:
+    """Return whether an operator has used `mcs release` or the out-of-service taint."""
+    members = state.membership.members
+    # As in Kubernetes, the taint has this effect only while the node is not ready.
+    is_dead = live.target in members[proxy.source].out_of_service and members[live.target].lost
+    return is_dead or proxy.release is ReleaseState.REQUESTED
+
+
 def _is_grace_shortened(proxy: Proxy, live: Placement) -> bool:
     """Return whether a deleted proxy's grace period was shortened, such as by a forced deletion."""
     if proxy.gone or proxy.grace_s is None:
@@ -77,28 +96,45 @@ def _is_grace_shortened(proxy: Proxy, live: Placement) -> bool:
 def _decide_placement_end(state: State, placement: Placement) -> Decision | None:
     if placement.needs_proxy_release:
         return build_release(placement, placement, TerminationCause.CLUSTER_REMOVED)
+    unsent = placement.unsent if placement.live and placement.seen is None else None
+    if unsent is not None and unsent.is_final:
+        withdrawal = build_withdrawal(placement, TerminationCause.CANNOT_START)
+        return msgspec.structs.replace(withdrawal, is_revoked=True)
     proxy = state.backlog.proxies.get(placement.uid)
-    if proxy is None or proxy.deleting or proxy.gone or not placement.should_delegate_run:
+    if proxy is None or proxy.deleting or proxy.gone:
         return None
+    if not placement.should_delegate_run:
+        is_due = _needs_replacement(state, placement)
+        return _build_eviction(placement, TerminationCause.CANNOT_START) if is_due else None
     if placement.needs_proxy_eviction:
-        return _build_eviction(placement)
+        return _build_eviction(placement, TerminationCause.DELEGATE_DELETED)
     if (
         placement.is_delegate_stuck
-        and placement.is_rejected_by_kubelet
+        and (placement.is_rejected_by_kubelet or (unsent and state.is_silent(placement.target)))
         and placement.intent is PlacementDesiredState.WANTED
     ):
         return build_withdrawal(placement, TerminationCause.CANNOT_START, unstarted_only=True)
     return None
 
 
-def _build_eviction(placement: Placement) -> ProxyEvicted:
+def _needs_replacement(state: State, withdrawn: Placement) -> bool:
+    """Return whether to evict a pod because the deletion of its unstarted delegate is overdue.
+
+    Only the kubelet can confirm that no container has run, so the same pod cannot be placed again.
+    """
+    is_blocked = withdrawn.deleting and bool(withdrawn.blocker) and not withdrawn.runs_locally
+    is_replica = state.backlog.workloads.get(withdrawn.uid, "").startswith(_REPLICA_WORKLOADS)
+    return state.features.failover and is_blocked and is_replica and not withdrawn.evicted
+
+
+def _build_eviction(placement: Placement, reason: TerminationCause) -> ProxyEvicted:
     return ProxyEvicted(
         uid=placement.uid,
         source=placement.source,
         namespace=placement.namespace,
         name=placement.name,
         placement=placement.id,
-        reason=TerminationCause.DELEGATE_DELETED,
+        reason=reason,
     )
 
 

@@ -224,6 +224,8 @@ class PodStageTracker:
                 self.stage = PodStage.PLACING
                 self.attempt = get_placement_attempt(line)
                 self._is_relocating = False
+            case PlacementWithdrawn(is_revoked=True) if self.stage is PodStage.PLACING:
+                self.stage = PodStage.WAITING
             case PlacementWithdrawn(unstarted_only=True):
                 self._is_relocating = True
             case PlacementWithdrawn() | ProxyDeleting() | ProxyEvicted() | ProxyReleased():
