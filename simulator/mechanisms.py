@@ -13,6 +13,7 @@ from mcs.events.decisions import (
     Insufficient,
     NodesReleased,
     NodesReserved,
+    PlacementWithdrawn,
     PodDeferred,
     PodPlaced,
 )
@@ -57,6 +58,8 @@ class MechanismRecorder:
                 self.reached.add(f"a reservation ended as {event.reason}")
             elif isinstance(event, PodPlaced) and event.avoids:
                 self.reached.add("a placement avoided reserved nodes")
+            elif isinstance(event, PlacementWithdrawn) and event.is_revoked:
+                self.reached.add("a placement was revoked")
             elif isinstance(event, PodDeferred):
                 self.reached.update(_describe_deferral(event))
 

@@ -36,6 +36,7 @@ from mcs.kubernetes.pods.proxy import (
     is_proxy_spec,
     is_spec_routed_to_mcs,
     keep_virtual_node_selector,
+    list_default_tolerations,
     omit_merged_tolerations,
     remove_gate,
     restore_user_spec,
@@ -43,7 +44,6 @@ from mcs.kubernetes.pods.proxy import (
 )
 from mcs.kubernetes.pods.source_features import find_source_features
 from mcs.kubernetes.pods.tolerations import (
-    is_default_toleration,
     make_toleration_key,
 )
 from mcs.kubernetes.status.mirrored_values import MAX_ANNOTATION_BYTES
@@ -266,7 +266,9 @@ def _admit_update(
     else:
         # The API server refuses an update that removes a toleration. `user_spec` lacks the default
         # tolerations of Kubernetes, so add them back.
-        defaults = filter(is_default_toleration, get_list(spec, "tolerations"))
+        defaults = list_default_tolerations(
+            spec, annotations.get(keys.removed_fields_annotation, "")
+        )
         tolerations, aside = add_proxy_tolerations([*get_list(user_spec, "tolerations"), *defaults])
         wanted = keep_virtual_node_selector({**spec, "tolerations": tolerations}, old_spec)
     return PodAdmission(

@@ -62,6 +62,7 @@ class AgentContext:
         self.keys = Keys(settings.domain)
         self.settings = settings
         self.cluster = WatchSharingClient(LeaderOnlyWriteClient(cluster, lease.is_leader))
+        self.is_leader = lease.is_leader
         self.log = log
         self.requests = requests
         self.sealed = sealed

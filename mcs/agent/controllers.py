@@ -60,7 +60,13 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     feedback = ProxyFeedbackController(context)
     originals = CopyRequestHandler(context, feedback.ledger)
     local_wait = LocalWaitController(context, feedback)
-    manifests = ManifestResponder(context, feedback.ledger, local_wait.may_send_manifest)
+    manifests = ManifestResponder(
+        context,
+        feedback.ledger,
+        lambda pod, placement: feedback.unsent.admit_request(
+            placement, may_send=local_wait.may_send_manifest(pod, placement)
+        ),
+    )
     services = ServiceRequestHandler(context, feedback.ledger, feedback.services, feedback.ready)
     tokens = TokenIssuer(context, feedback.ledger, feedback.ready)
     gangs = GangEvictor(context, feedback.ledger, feedback.ready)

@@ -18,7 +18,7 @@ from mcs.errors import Unavailable, Uncertain
 from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import OperatorAction, OperatorCommanded
-from mcs.names import OPERATOR
+from mcs.names import OPERATOR, format_virtual_node_name
 from mcs.ports import EventLog, Stream
 from mcs.projections.state import State
 from mcs.query.errors import NotInLog
@@ -88,7 +88,8 @@ async def send_operator_command(
     )
     is_active = now_s - present.decided_ns / 1e9 < SCHEDULER_INACTIVE_AFTER_S
     inactive = "" if is_active else "\nNo scheduler is active: start one."
-    return f"Observation {sequence}: {effect}.{inactive}{_format_deletion_hint(state, command)}"
+    hint = _format_deletion_hint(state, command) or format_drain_hint(state, command)
+    return f"Observation {sequence}: {effect}.{inactive}{hint}"
 
 
 async def erase_log(
@@ -156,6 +157,23 @@ def _format_deletion_hint(state: State, command: OperatorCommanded) -> str:
         f"\nThis takes effect when the pod in cluster {command.cluster} is deleted. It is not "
         "being deleted now, so it does not need to be released yet"
     )
+
+
+def format_drain_hint(state: State, command: OperatorCommanded) -> str:
+    """Return the kubectl commands that drain a cordoned cluster, or that undo such a drain."""
+    target, members = command.cluster, state.membership.members
+    node = format_virtual_node_name(target)
+    if command.verb is OperatorAction.CORDON:
+        live = (state.ledger.placements[id] for id in state.ledger.living.get(target, ()))
+        sources = {each.source for each in live if each.holds_capacity and not each.runs_locally}
+        purpose, action = "evict its remote pods", f"drain {node} --ignore-daemonsets"
+    elif command.verb is OperatorAction.UNCORDON:
+        sources = {name for name, each in members.items() if each.cordons.get(target)}
+        purpose, action = "uncordon its virtual nodes too", f"uncordon {node}"
+    else:
+        return ""
+    lines = "".join(f"\n  kubectl --context {name} {action}" for name in sorted(sources))
+    return f"\nTo {purpose}, run this with the context of each source:{lines}" if lines else ""
 
 
 async def _append(log: EventLog, subject: str, data: bytes) -> int:

@@ -21,7 +21,7 @@ nothing, and a status that another writer changed is restored.
     delegate has started         bind the proxy and show the status
     delegate has not started     show the status, and why the delegate cannot start
     delegate cannot be created   show the reason
-    target is lost               bind the proxy
+    target is lost               bind the proxy, unless the target never got its manifest
     rejected, deferred, ignored  show why the pod waits
 """
 
@@ -69,6 +69,7 @@ class ProxyView(msgspec.Struct, frozen=True, kw_only=True):
         released: The decision that released it, if any.
         evicted: Whether the scheduler evicted it.
         lost: The lost clusters, never including the proxy's source.
+        can_be_revoked: Whether its target is certain not to have received its manifest.
         results: The state of its delegate's workflow results.
         expected: The forecast of its start, as text, while it is deferred.
         ignored: Whether it has been without any decision for longer than a scheduler needs.
@@ -80,6 +81,7 @@ class ProxyView(msgspec.Struct, frozen=True, kw_only=True):
     released: ProxyReleased | None = None
     evicted: bool = False
     lost: AbstractSet[str] = frozenset()
+    can_be_revoked: bool = False
     results: WorkflowResultsState = WorkflowResultsState()
     expected: str = ""
     ignored: bool = False
@@ -168,7 +170,7 @@ def reconcile_proxy(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
         return _show(view, latest)
     if list_non_mcs_scheduling_gates(proxy.spec):
         return ()
-    if latest is None or not latest.decided:
+    if latest is None or not latest.decided or latest.is_revoked:
         return _explain(view)
     return _follow(view, latest)
 
@@ -263,7 +265,7 @@ def _finish(latest: Placement) -> FinishProxy | None:
 def _bind(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
     if view.proxy.spec.node_name or latest.intent >= PlacementDesiredState.WITHDRAWN:
         return ()
-    unseen = latest.target in view.lost and latest.live
+    unseen = latest.target in view.lost and latest.live and not view.can_be_revoked
     return (BindProxy(format_virtual_node_name(latest.target)),) if latest.started or unseen else ()
 
 

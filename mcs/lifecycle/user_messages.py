@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import Final, Literal, assert_never
 
 import msgspec
@@ -9,7 +10,7 @@ import msgspec
 from mcs.events.decisions import PlacementWithdrawn, PodDeferred, PodPlaced, ProxyEvicted
 from mcs.events.observations import DelegateDelayed, DelegateRejected, KubernetesEvent
 from mcs.lifecycle.reason_text import format_deferral, format_reason
-from mcs.names import PROVIDER
+from mcs.names import OUT_OF_SERVICE_TAINT, PROVIDER, format_virtual_node_name
 from mcs.projections.placement import Placement
 
 PLACEMENT_EVENT_REASONS: Final = frozenset({"Placed", "Scheduled"})
@@ -100,6 +101,17 @@ def format_delegate_blocker(placement: Placement) -> str:
         return ""
     delegate = f"{placement.namespace}/{placement.delegate}"
     return f"its delegate {delegate} in cluster {placement.target} {placement.blocker}"
+
+
+def format_release_advice(placement: Placement) -> str:
+    """Return a sentence with the commands that finish the deletion of a pod in a lost cluster."""
+    pod = shlex.quote(f"{placement.source}/{placement.namespace}/{placement.name}")
+    node = format_virtual_node_name(placement.target)
+    return (
+        f"If you are sure that the pod has stopped, finish its deletion with `mcs release {pod}`, "
+        f"or give up all pods on its node with "
+        f"`kubectl taint node {node} {OUT_OF_SERVICE_TAINT}=nodeshutdown:NoExecute`."
+    )
 
 
 def format_rejection(reason: str, message: str, placement: Placement | None) -> str:

@@ -260,13 +260,22 @@ def _fold_delegate(
     assert placement is not None
     if placement.stage >= ENDED and not had_ended:
         _record_gang_success(state, placement)
-    if placement.is_revoked:
-        # The revocation has already ended this attempt, and the pod may run elsewhere by now.
-        return None
+    # A revocation has already ended its attempt, and the pod may run elsewhere by now.
+    if not placement.is_revoked:
+        _apply_delegate_report(state, placement, event)
+    return None
+
+
+def _apply_delegate_report(
+    state: ProjectionTables, placement: Placement, event: DelegateEvent
+) -> None:
+    """Update the capacity, the back-offs and the proxy after the ledger has folded a report."""
+    target = placement.target
     state.backlog.note_placement_change(placement.uid)
     match event:
         case DelegateDelayed():
-            state.back_off(TargetBackoffKey(target, known.source, known.namespace), event.message)
+            key = TargetBackoffKey(target, placement.source, placement.namespace)
+            state.back_off(key, event.message)
         case DelegateObserved():
             if placement.stage is ENDED:
                 # An agent can report an ended delegate several times, but the pod's duration must
@@ -276,7 +285,7 @@ def _fold_delegate(
                     _record_run(state, placement)
                 state.inventory.free_allocation(placement.id)
                 state.backlog.mark_ended(placement.uid)
-                return None
+                return
             # Delegates that ran and then ended were handled above. If this delegate has ended, none
             # of its containers ever started, so only free its resources.
             if event.phase.ended:
@@ -296,7 +305,6 @@ def _fold_delegate(
                 state.backlog.mark_ended(placement.uid)
         case _:
             assert_never(event)
-    return None
 
 
 def _record_gang_success(state: ProjectionTables, placement: Placement) -> None:

@@ -5,7 +5,9 @@
 - I7: A placement is withdrawn only if its proxy was deleted or its source was removed, or if it has
   not started and its delegate or a member of its pod group cannot start. A remote placement is also
   withdrawn if the source has bound the proxy to one of its own nodes.
-- I7: A proxy is evicted only if a user deleted its delegate.
+- I7: A placement is revoked only after its withdrawal, and if its source has then confirmed that it
+  never sent the manifest.
+- I7: A proxy is evicted only if its delegate is being deleted.
 - I7: A proxy is released only if it was deleted and has no live placement, or if an operator
   released it or removed its source or target.
 - I7: A cluster is removed only by an operator, and is marked as lost only after it has been
@@ -78,6 +80,7 @@ class CauseChecker:
         self._delegates: dict[str, DelegateObserved] = {}
         self._deleting: set[str] = set()
         self._delayed: set[str] = set()
+        self._withheld: set[str] = set()
         self._started: set[str] = set()
         self._evicting: set[str] = set()
         self._targets: dict[str, str] = {}
@@ -161,6 +164,7 @@ class CauseChecker:
                     }
             case ProxyObserved():
                 self._proxies[event.uid] = (source, self._resyncs.get(source, 0))
+                self._record_unsent_manifest(event)
                 if event.local_node:
                     self._bound_locally.add(event.uid)
                 if event.group is not None:
@@ -182,6 +186,12 @@ class CauseChecker:
             case _:
                 pass
 
+    def _record_unsent_manifest(self, event: ProxyObserved) -> None:
+        if unsent := event.unsent:
+            self._delayed.add(unsent.placement)
+            if unsent.is_final and unsent.placement in self._withdrawn:
+                self._withheld.add(unsent.placement)
+
     def _record(self, event: Decision) -> None:
         match event:
             case PolicyActivated():
@@ -196,6 +206,8 @@ class CauseChecker:
                 self._withdrawn[event.placement] = before and event.unstarted_only
                 if event.gang_failure is not None and event.gang_failure.evicts:
                     self._evicting.add(event.placement)
+                if event.is_revoked:
+                    self._ends[event.placement] = End.NEVER_CREATED
             case _:
                 pass
 
@@ -243,6 +255,9 @@ class CauseChecker:
 
     def _check_withdrawal(self, event: PlacementWithdrawn) -> str:
         action = f"withdraws {event.placement} ({event.namespace}/{event.name})"
+        if event.is_revoked:
+            is_proven = event.placement in self._withheld and event.placement not in self._delegates
+            return "" if is_proven else f"{action} for good, but its target may have the manifest"
         if event.gang_failure is not None and event.gang_failure.evicts:
             return "" if event.uid in self._grouped else f"{action} with a gang, but it has none"
         if event.gang_failure and event.unstarted_only and event.placement in self._evicting:

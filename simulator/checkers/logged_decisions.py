@@ -115,6 +115,8 @@ class LoggedDecisions:
                 self.answered_s.setdefault(event.uid, self._violations.now_s())
             case PlacementWithdrawn():
                 self.withdrawn.setdefault(event.placement, []).append(event)
+                if event.is_revoked:
+                    self.ends.setdefault(event.placement, "")
             case ProxyReleased():
                 self.released.setdefault(event.uid, []).append(event)
                 self.answered_s.setdefault(event.uid, self._violations.now_s())

@@ -4,6 +4,7 @@
 - A placement exceeds `maxSkew` only if the emptier domains have no room for the pod.
 - No placement takes a source over its limit in a target.
 - A member of an inferred group goes to a cluster in which its group already is.
+- A new single pod goes to a cluster that has missed heartbeats only if no other cluster has room.
 - A stuck pod that cannot wait in its source is withdrawn only if its rules allow another cluster.
 
 A Binding by the source's own scheduler is not a choice of mcs, so these rules do not apply to it.
@@ -87,6 +88,9 @@ def _check_placement(
     pod, action = fleet.pods[event.uid], f"places {event.name} in {event.target}"
     if fleet.count_within_limits(pod, event.target) < 1:
         yield f"{action}, which takes {event.source} over its limit"
+    is_avoidable = event.target in fleet.silent - {pod.source} and pod.seen.group is None
+    if is_avoidable and fleet.is_untried(pod) and _list_responsive_nodes(fleet, pod, 1):
+        yield f"{action}, which has missed heartbeats, although another cluster has room"
     if pod.seen.group is not None:
         if not pod.seen.group.inferred:
             return
@@ -104,6 +108,13 @@ def _check_placement(
         yield f"{action}, {problem}"
 
 
+def _list_responsive_nodes(
+    fleet: ReferenceFleet, pod: ReportedPod, count: int
+) -> list[tuple[str, str]]:
+    silent = fleet.silent - {pod.source}
+    return sorted(place for place in fleet.find_usable_nodes(pod, count) if place[0] not in silent)
+
+
 def _check_topology(fleet: ReferenceFleet, pod: ReportedPod, event: PodPlaced) -> Iterator[str]:
     place, members = (event.target, event.node), fleet.list_members(pod)
     size = max(len(members), pod.seen.group.expected if pod.seen.group else 0)
@@ -112,7 +123,7 @@ def _check_topology(fleet: ReferenceFleet, pod: ReportedPod, event: PodPlaced) -
             yield f"which breaks its {rule.kind} over {rule.key}"
         elif rule.kind == "spread" and all(map(fleet.is_untried, members)):
             counts = fleet.count_replicas(pod, rule)
-            for other in sorted(fleet.find_usable_nodes(pod, size)):
+            for other in _list_responsive_nodes(fleet, pod, size):
                 emptier = fleet.get_domain(other, rule)
                 if counts[fleet.get_domain(place, rule)] + 1 - counts[emptier] > rule.max_skew:
                     yield f"which exceeds its maxSkew although {emptier} has room"
@@ -120,6 +131,8 @@ def _check_topology(fleet: ReferenceFleet, pod: ReportedPod, event: PodPlaced) -
 
 def _check_relocation(fleet: ReferenceFleet, event: PlacementWithdrawn) -> Iterator[str]:
     pod = fleet.pods[event.uid]
+    if pod.seen.unsent and not fleet.is_responsive(event.target, pod.source):
+        return
     # A delegate that avoids nodes may be withdrawn to start again in the same cluster.
     if pod.seen.may_stay or pod.seen.group or fleet.reference.placed[event.placement].avoids:
         return

@@ -70,6 +70,7 @@ class ReferenceFleet:
         self._causes, self._held, self._limits = causes, held, limits
         self._delegates: dict[str, DelegateObserved] = {}
         self._open_targets: dict[str, list[str]] = {}
+        self.silent: set[str] = set()
         self._backed_off: set[str] = set()
         self._overcommitted: set[str] = set()
         self._reservations: list[NodesReserved] = []
@@ -86,6 +87,11 @@ class ReferenceFleet:
     def read_membership(self, state: State) -> None:
         """Record the targets that are open to each source, given the state before a cycle."""
         alive = [m for m in state.membership.members.values() if not (m.lost or m.removed)]
+        lost_s = state.policy.lost_after_s
+        heard_ms = state.elapsed_ms - min(lost_s * 1000, max(12_000, lost_s * 300))
+        self.silent = {
+            m.name for m in alive if m.last_seen_ms < heard_ms and state.features.failover
+        }
         self._backed_off = {target for target, *_ in state.rests.get_active(state.elapsed_ms)}
         targets = [
             member.name
@@ -98,6 +104,10 @@ class ReferenceFleet:
             source.name: [name for name in targets if not source.cordons.get(name)]
             for source in alive
         }
+
+    def is_responsive(self, target: str, source: str) -> bool:
+        """Return whether a target is open to a source, and has not missed heartbeats."""
+        return target in self._open_targets.get(source, ()) and target not in self.silent
 
     def begin_cycle(self, events: Sequence[Decision]) -> None:
         """Compute the free capacity before a cycle, and the reservations during that cycle."""

@@ -17,7 +17,13 @@ from typing import NamedTuple
 
 from mcs.errors import BadName
 from mcs.events import subjects
-from mcs.events.decisions import ClusterRemoved, Decision, PodPlaced, ProxyReleased
+from mcs.events.decisions import (
+    ClusterRemoved,
+    Decision,
+    PlacementWithdrawn,
+    PodPlaced,
+    ProxyReleased,
+)
 from mcs.events.frames import ObservationFrame
 from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import (
@@ -240,7 +246,7 @@ class ReferenceState:
             match event:
                 case PodPlaced():
                     self._place(cycle, event)
-                case ProxyReleased():
+                case ProxyReleased() | PlacementWithdrawn(is_revoked=True):
                     self._release(event)
                 case ClusterRemoved():
                     self._remove(event.cluster)
@@ -287,8 +293,8 @@ class ReferenceState:
         if event.node:
             self.charges[event.placement] = NodeCharge(place, event.requests, reserved=True)
 
-    def _release(self, event: ProxyReleased) -> None:
-        """End a released placement, and free its reservation if no delegate was seen on a node."""
+    def _release(self, event: ProxyReleased | PlacementWithdrawn) -> None:
+        """End a placement, and free its reservation if no delegate was seen on a node."""
         if self.live.get(event.uid) == event.placement:
             del self.live[event.uid]
         charge = self.charges.get(event.placement)

@@ -80,6 +80,8 @@ class WriteChecker:
     def _check_creation(self, pod: TrackedPod) -> None:
         if pod.placement not in self._logged.placed:
             self._report("I7", f"delegate {pod} was created without a placement")
+        if any(each.is_revoked for each in self._logged.withdrawn.get(pod.placement, ())):
+            self._report("I1", f"delegate {pod} was created after its placement was revoked")
         for other in self._history.delegates[pod.proxy_uid]:
             if other is pod:
                 continue

@@ -17,6 +17,7 @@ from mcs.events.observations import (
     UnsentManifest,
     VirtualNodeObserved,
 )
+from mcs.query.why.pod_answer import answer_for_pod
 from tests.decisions.gang_world import GangWorld, all_in
 from tests.log_builder import node, proxy
 from tests.support.delegate_reports import gone
@@ -179,6 +180,9 @@ def test_the_out_of_service_taint_releases_the_deleted_pods_of_a_lost_cluster(
     world.pass_time(45, silent=silent)
     world.proxies("c1", ProxyDeleting(uid="a", namespace="default", name="pod-a"))
     world.settle()
+    answer = answer_for_pod(world.state, "a", ())
+    assert ("mcs release c1/default/pod-a" in str(answer.advice)) == bool(silent)
+    assert not answer.expected_start
 
     world.proxies(tainted_in, VirtualNodeObserved(target="c2", out_of_service=True))
 

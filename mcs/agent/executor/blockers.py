@@ -91,4 +91,8 @@ def _describe_overdue_deletion(pod: Pod) -> str:
     finalizers = pod.metadata.finalizers
     if finalizers and not pod.metadata.deletion_grace_period_seconds:
         return f"cannot be deleted until its finalizers are removed: {', '.join(finalizers)}"
-    return f"cannot be deleted until the kubelet of node {pod.spec.node_name} has stopped it"
+    return (
+        f"cannot be deleted until the kubelet of node {pod.spec.node_name} has stopped it. If you "
+        "are sure that no container is running, run this in that cluster: "
+        f"`kubectl delete pod {pod.metadata.name} -n {pod.metadata.namespace} --force`"
+    )

@@ -149,6 +149,7 @@ class PlacementExecutor:
         for placement in self._placements.ledger.placements.values():
             unseen = (
                 placement.stage is PlacementStage.DECIDED
+                and not placement.is_revoked
                 and placement.id not in self._pods.delegates
             )
             if unseen and placement.decided and not placement.should_delegate_run:

@@ -15,8 +15,13 @@ from mcs.errors import ClusterError
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
 from mcs.kubernetes.status.status_patch import build_status_patch, diff_conditions
-from mcs.lifecycle.user_messages import BLOCKED, MAX_MESSAGE, format_delegate_blocker
-from mcs.projections.placement import Placement
+from mcs.lifecycle.proxy_reconciler import ProxyView
+from mcs.lifecycle.user_messages import (
+    BLOCKED,
+    MAX_MESSAGE,
+    format_delegate_blocker,
+    format_release_advice,
+)
 from mcs.runtime.lasting_failures import LastingFailureTracker
 from mcs.runtime.pod_writes import patch_pod
 from mcs.runtime.timestamps import format_metav1_time
@@ -42,14 +47,19 @@ class ProxyBlockerWriter:
             with contextlib.suppress(ClusterError):
                 await self._show(proxy, "RequestFailed", message)
 
-    async def show_delegate_blocker(self, proxy: Pod, latest: Placement | None) -> None:
+    async def show_delegate_blocker(self, view: ProxyView) -> None:
         """Show what blocks the delegate of a reconciled proxy, or remove the condition.
 
         Raises:
             ClusterError: The request failed.
         """
+        proxy, latest = view.proxy, view.latest
         self.forget(proxy.metadata.uid)
-        if message := format_delegate_blocker(latest) if latest else "":
+        is_deleted = proxy.metadata.deletion_timestamp and not view.can_be_revoked
+        if is_deleted and latest and latest.live and latest.target in view.lost:
+            advice = format_release_advice(latest)
+            await self._show(proxy, "ClusterLost", f"cluster {latest.target} is lost. {advice}")
+        elif message := format_delegate_blocker(latest) if latest else "":
             await self._show(proxy, "DelegateBlocked", message)
         elif any(each.type == self._type for each in proxy.status.conditions or ()):
             await self._patch_conditions(proxy, [{"type": self._type, "$patch": "delete"}])

@@ -28,6 +28,7 @@ from mcs.agent.feedback.unelected import UnelectedPodReporter
 from mcs.agent.feedback.wait_messages import WaitMessageLimiter
 from mcs.agent.peers.probe_outputs import ProbeOutputFetcher
 from mcs.agent.peers.results import TaskResultCollector
+from mcs.agent.peers.unsent_manifests import UnsentManifestTracker
 from mcs.errors import ClusterError, Conflict, NotFound
 from mcs.events import Decision, Observation, subjects
 from mcs.events.decisions import (
@@ -108,6 +109,7 @@ class ProxyFeedbackController:
     Attributes:
         ready: Set once the controller has read the log and listed all pods, and may write.
         services: The informer for the Services of this cluster that select pods.
+        unsent: The record of the placements whose manifest has not been sent.
     """
 
     def __init__(self, context: AgentContext) -> None:
@@ -136,8 +138,11 @@ class ProxyFeedbackController:
             changed=self._queue.add,
             late=lambda proxy, message: self._recorder.warn(proxy, "ResultsAwaited", message),
         )
+        self.unsent = UnsentManifestTracker(
+            context, self.ledger, self.ready.is_set, self._queue.add
+        )
         self._views = ProxyStateTracker(
-            name, self._placements.ledger, cluster_status, self._results
+            name, self._placements.ledger, cluster_status, self._results, self.unsent
         )
         self._writer = ProxyWriter(context)
         self._blockers = ProxyBlockerWriter(context)
@@ -151,6 +156,7 @@ class ProxyFeedbackController:
         self._messages = WaitMessageLimiter(context, self._queue)
         self._deferrals = DeferralNotifier(clock)
         self.subscribe_to_deferrals(self._queue.add)
+        self._placements.subscribe(self.unsent.on_event)
         self._placements.subscribe(self._on_event)
         pods.add_event_handler(self._on_pod)
         cluster_status.subscribe(self._on_cluster)
@@ -184,6 +190,7 @@ class ProxyFeedbackController:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._placements.run())
             tasks.create_task(self._results.run())
+            tasks.create_task(self.unsent.run())
             tasks.create_task(self._outputs.run())
             tasks.create_task(self._forget_deleted())
             tasks.create_task(self._warn_about_undecided())
@@ -334,7 +341,7 @@ class ProxyFeedbackController:
             view = self._views.build_view(proxy)
             delay_s = await self._apply(view)
             if delay_s is None:
-                await self._blockers.show_delegate_blocker(proxy, view.latest)
+                await self._blockers.show_delegate_blocker(view)
         except NotFound:
             # The proxy has been deleted. No retry is needed, because the pod watch will report the
             # deletion.

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from mcs.agent.feedback.deferrals import DeferralIndex
 from mcs.agent.peers.results import TaskResultCollector
+from mcs.agent.peers.unsent_manifests import UnsentManifestTracker
 from mcs.events import Decision, Observation
 from mcs.events.decisions import (
     PlacementRestated,
@@ -53,12 +54,18 @@ class ProxyStateTracker:
     """
 
     def __init__(
-        self, name: str, ledger: Ledger, cluster_status: ClusterStatus, results: TaskResultCollector
+        self,
+        name: str,
+        ledger: Ledger,
+        cluster_status: ClusterStatus,
+        results: TaskResultCollector,
+        unsent: UnsentManifestTracker,
     ) -> None:
         self._name = name
         self._ledger = ledger
         self._cluster_status = cluster_status
         self._results = results
+        self._unsent = unsent
         self._deferred = DeferralIndex()
         self._released: dict[str, ProxyReleased] = {}
         self._evicted: set[str] = set()
@@ -162,6 +169,7 @@ class ProxyStateTracker:
             evicted=uid in self._evicted,
             expected=self._expected[uid].text if uid in self._expected else "",
             lost=self._cluster_status.lost - {self._name},
+            can_be_revoked=self._unsent.can_be_revoked(uid),
             results=self._results.get_state(proxy, latest),
             ignored=uid in self.ignored and latest is None and uid not in self._deferred.uids,
         )

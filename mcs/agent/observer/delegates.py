@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 import msgspec
 
@@ -14,7 +14,7 @@ from mcs.agent.observer.throttle import PerKeyRateLimiter
 from mcs.agent.observer.unhandled_pods import UnhandledPodTimer
 from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.errors import BadQuantity
-from mcs.events.observations import DelegateGone, DelegateObserved, End, Phase
+from mcs.events.observations import DelegateGone, DelegateObserved, End, NodeObserved, Phase
 from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.devices import select_device_requests
@@ -49,6 +49,7 @@ class DelegateReporter:
         usage: NodeRequestTotals,
         *,
         clock: Clock,
+        nodes: Mapping[str, NodeObserved],
         scale_ups: ScaleUpTracker,
         format_pool: Callable[[str], str],
     ) -> None:
@@ -62,7 +63,7 @@ class DelegateReporter:
         self.throttle = PerKeyRateLimiter(
             clock, self._publish_throttled, name="delegate annotations"
         )
-        self.unhandled = UnhandledPodTimer(clock, self._publish_throttled)
+        self.unhandled = UnhandledPodTimer(clock, nodes, self._publish_throttled)
         self._filters: dict[str, ObservationChangeFilter] = {}
         # Why each placement's delegate cannot start, according to its Kubernetes Events.
         self._problems: dict[str, str] = {}
@@ -154,7 +155,9 @@ class DelegateReporter:
             return
         if unhandled := self.unhandled.find_problem(pod, observed):
             # Autoscalers react only to pods that a scheduler has marked as unschedulable.
-            observed = msgspec.structs.replace(observed, problem=unhandled, refused=True)
+            observed = msgspec.structs.replace(
+                observed, problem=unhandled, refused=not observed.node
+            )
         elif observed.problem and not observed.node:
             observed = self._with_scale_up_status(observed)
         if observed.node and not observed.phase.ended:

@@ -107,6 +107,7 @@ class ClusterObserver:
                 placements,
                 self.usage,
                 clock=clock,
+                nodes=nodes.real,
                 scale_ups=self._scale_ups,
                 format_pool=self.capacity.format_node_pool,
             )

@@ -20,7 +20,7 @@ from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.throttle import PerKeyRateLimiter
 from mcs.events import subjects
 from mcs.events.constraints import Dependency, Preference
-from mcs.events.observations import ProxyGone, ProxyObserved
+from mcs.events.observations import ProxyGone, ProxyObserved, UnsentManifest
 from mcs.kubernetes.cluster_labels import combine_preferences
 from mcs.kubernetes.kinds import Node, Pod
 from mcs.kubernetes.objects.claim_templates import add_device_claim_requests
@@ -79,6 +79,7 @@ class ProxyReporter:
         self._keys = keys
         self._pods = pods
         self._labels = labels
+        self._unsent: dict[str, UnsentManifest] = {}
         self._consent: ConsentReporter | None = None
 
     def wait_for_consent(self, consent: ConsentReporter) -> None:
@@ -133,6 +134,14 @@ class ProxyReporter:
         if pod is not None:
             self._publish(pod, urgent=True)
 
+    def set_unsent_manifest(self, uid: str, unsent: UnsentManifest | None) -> None:
+        """Publish that a proxy's target has not received the manifest, or clear that report."""
+        previous = self._unsent.pop(uid, None)
+        if unsent is not None:
+            self._unsent[uid] = unsent
+        if unsent != previous:
+            self._republish(uid)
+
     def on_autoscaler_answer(self, uid: str) -> None:
         """Publish a proxy again, after an autoscaler accepted or refused the pod."""
         self._republish(uid)
@@ -155,6 +164,8 @@ class ProxyReporter:
         observed = observe_proxy(pod, self._keys, self._labels, is_target=self.is_target)
         if (group := self.jobs.complete_group(pod, observed.group)) is not observed.group:
             observed = msgspec.structs.replace(observed, group=group)
+        if unsent := self._unsent.get(observed.uid):
+            observed = msgspec.structs.replace(observed, unsent=unsent)
         if wants_target_identity(pod, self._keys):
             observed = msgspec.structs.replace(observed, uses_target_identity=True)
         # A member of a declared group is held until it is placed, so it could not use a node that

@@ -1,19 +1,21 @@
-"""Detection of delegates that no scheduler of the cluster has handled.
+"""Detection of delegates that make no progress, although their cluster reports no error.
 
-A pod whose scheduler is missing or down gets neither a node, nor a condition, nor an Event. Without
-this check, such a delegate would seem to be starting forever. A delegate can also be stuck with a
-`nominatedNodeName`. Kubernetes sets that field during preemption and, since 1.35, while the pod
-waits for a volume.
+A pod whose scheduler is missing or down gets neither a node, nor a condition, nor an Event. A
+delegate can also be stuck with a `nominatedNodeName`, which Kubernetes sets during preemption and,
+since 1.35, while the pod waits for a volume. A hung kubelet or container runtime is silent too.
+Without this check, such a delegate would seem to be starting forever.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import math
+from collections.abc import Callable, Mapping
 from typing import Final
 
-from mcs.events.observations import DelegateObserved
+from mcs.events.observations import DelegateObserved, NodeObserved
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.observations import is_unschedulable
+from mcs.names import split_placement_id
 from mcs.ports import Clock
 from mcs.runtime.workqueue import WorkQueue
 
@@ -26,19 +28,40 @@ PREEMPTION_WAIT_S: Final = 600.0
 
 Such a delegate may be waiting for preempted pods to terminate.
 """
+KUBELET_WAIT_S: Final = 60.0
+"""The time until a bound delegate is reported if its kubelet has written no status.
+
+This exceeds the 50 seconds after which Kubernetes marks an unreachable node as not ready.
+"""
+CREATION_WAIT_S: Final = 300.0
+"""The time until a delegate is reported if its kubelet shows no progress with the containers."""
+PULL_WAIT_S: Final = 1800.0
+"""The time that replaces `CREATION_WAIT_S` during an image pull, which reports no progress."""
+_MAX_DOUBLINGS: Final = 10
+_WAIT_AFTER_EVENT_S: Final = {
+    "Pulling": PULL_WAIT_S,
+    "Pulled": CREATION_WAIT_S,
+    # A container runs during its postStart hook, although the status does not show that yet.
+    "Started": math.inf,
+}
 
 
 class UnhandledPodTimer:
-    """A record of how long each delegate has had neither a node nor a known problem.
+    """A record of how long each delegate has had neither progress nor a known problem.
 
     `republish` is called with a placement id when the problem of that placement becomes due.
     """
 
-    def __init__(self, clock: Clock, republish: Callable[[str], None]) -> None:
+    def __init__(
+        self, clock: Clock, nodes: Mapping[str, NodeObserved], republish: Callable[[str], None]
+    ) -> None:
+        self._nodes = nodes
         self._clock = clock
         self._republish = republish
         # For each placement, this holds the timeout in seconds and the monotonic deadline.
         self._waits: dict[str, tuple[float, float]] = {}
+        # The time limit of the step that each placement's kubelet is working on.
+        self._step_limits_s: dict[str, float] = {}
         self._timers = WorkQueue(self._on_timer, clock, name="unhandled pods", workers=1)
 
     async def run(self) -> None:
@@ -46,28 +69,68 @@ class UnhandledPodTimer:
         await self._timers.run()
 
     def find_problem(self, pod: Pod, observed: DelegateObserved) -> str:
-        """Return a message if a delegate has been waiting for its scheduler too long, or ""."""
-        placement, nominated = observed.placement, pod.status.nominated_node_name
-        is_handled = observed.node or observed.problem
-        if is_handled or observed.started or observed.deleting:
+        """Return a message if a delegate has made no progress for too long, or ""."""
+        placement = observed.placement
+        is_handled = observed.started or observed.phase.ended
+        if is_handled or (observed.deleting and not observed.node):
             self.forget(placement)
             return ""
-        limit_s = REPORT_AFTER_S
-        if nominated:
-            limit_s = PREEMPTION_WAIT_S if is_unschedulable(pod) else BINDING_WAIT_S
+        limit_s, message = self._find_limit(pod, placement)
+        if observed.problem:
+            self._waits.pop(placement, None)
+            return ""
         if placement not in self._waits or self._waits[placement][0] != limit_s:
-            self._waits[placement] = limit_s, self._clock.monotonic() + limit_s
-            self._timers.add_after(placement, limit_s)
+            self._start_timer(placement, limit_s)
         if self._get_remaining_s(placement) > 0:
             return ""
-        if nominated:
-            return "it is not bound to its nominated node: a volume or a preempted pod may be stuck"
-        name = pod.spec.scheduler_name or "default-scheduler"
-        return f"its scheduler {name} has not handled it, and may not be running in that cluster"
+        node = self._nodes.get(observed.node)
+        if observed.node and not observed.deleting and not (node and node.ready):
+            # A kubelet that cannot reach its API server may be running the pod. Kubernetes evicts
+            # the pods of such a node, and their controllers replace them.
+            self._start_timer(placement, limit_s)
+            return ""
+        return message
+
+    def record_event(self, placement: str, reason: str) -> None:
+        """Restart a delegate's timer if the reason of a Kubernetes Event shows progress."""
+        if (
+            reason in _WAIT_AFTER_EVENT_S
+            and self._step_limits_s.get(placement, math.inf) < math.inf
+        ):
+            self._step_limits_s[placement] = _WAIT_AFTER_EVENT_S[reason]
+            self._waits.pop(placement, None)
+            self._republish(placement)
 
     def forget(self, placement: str) -> None:
         """Stop the timer of a placement's delegate."""
         self._waits.pop(placement, None)
+        self._step_limits_s.pop(placement, None)
+
+    def _find_limit(self, pod: Pod, placement: str) -> tuple[float, str]:
+        """Return the time limit of a delegate's current stage, and the message for exceeding it."""
+        node, status = pod.spec.node_name, pod.status
+        is_accepted = bool(status.start_time or status.host_ip)
+        # The agent has missed the Events of a delegate that a kubelet accepted before this epoch.
+        first_s = PULL_WAIT_S if is_accepted else CREATION_WAIT_S
+        step_s = self._step_limits_s.setdefault(placement, first_s)
+        if node and (is_accepted or step_s != first_s):
+            # Each attempt gets twice as much time, so that a slow step eventually completes.
+            doublings = min(split_placement_id(placement)[1] - 1, _MAX_DOUBLINGS)
+            return step_s * 2**doublings, f"node {node} makes no progress with its containers"
+        if node:
+            return KUBELET_WAIT_S, f"the kubelet of node {node} has not reported any status for it"
+        if status.nominated_node_name:
+            return (
+                PREEMPTION_WAIT_S if is_unschedulable(pod) else BINDING_WAIT_S,
+                "it is not bound to its nominated node: a volume or a preempted pod may be stuck",
+            )
+        name = pod.spec.scheduler_name or "default-scheduler"
+        text = f"its scheduler {name} has not handled it, and may not be running in that cluster"
+        return REPORT_AFTER_S, text
+
+    def _start_timer(self, placement: str, limit_s: float) -> None:
+        self._waits[placement] = limit_s, self._clock.monotonic() + limit_s
+        self._timers.add_after(placement, min(limit_s, KUBELET_WAIT_S))
 
     def _get_remaining_s(self, placement: str) -> float:
         return self._waits[placement][1] - self._clock.monotonic()
@@ -77,6 +140,6 @@ class UnhandledPodTimer:
             return None
         if (remaining_s := self._get_remaining_s(placement)) > 0:
             # The minimum delay keeps rounding errors from causing a busy loop.
-            return max(remaining_s, 0.001)
+            return min(max(remaining_s, 0.001), KUBELET_WAIT_S)
         self._republish(placement)
         return None

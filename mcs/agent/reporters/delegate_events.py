@@ -140,6 +140,7 @@ class DelegateEventReporter:
             if owner is not None:
                 placements.add(owner.placement)
                 converted, message = sanitize_event(event), event.message or ""
+                self._delegates.unhandled.record_event(owner.placement, converted.reason)
                 if not self._should_publish(owner.placement, converted, message):
                     continue
                 # A local pod already shows its own Events, so they need not be published.

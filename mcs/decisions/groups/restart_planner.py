@@ -186,6 +186,7 @@ class RestartPlanner:
             for each in group.active
             if each.target != cluster and (proxy := backlog.proxies[each.uid]).constraints.topology
         ]
+        excluded = {*excluded, *evaluator.silent - {cluster}}
         with evaluator.ignore_placed(leaving):
             for skipped in list_clusters_to_skip(evaluator, classes, cluster):
                 for capacity in list_capacities(

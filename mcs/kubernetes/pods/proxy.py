@@ -131,6 +131,13 @@ def restore_toleration_seconds(lifted: Sequence[Json], removed_fields_json: str)
     return tolerations.restore_unreachable_time_limit(lifted, aside)
 
 
+def list_default_tolerations(spec: Mapping[str, object], removed_fields_json: str) -> list[Json]:
+    """Return the default tolerations of Kubernetes that a proxy has, or that mcs has replaced."""
+    originals = _decode_set_aside(removed_fields_json).tolerations
+    restored = tolerations.restore_default_limit(get_list(spec, "tolerations"), originals)
+    return [dict(item) for item in restored if tolerations.is_default_toleration(item)]
+
+
 def has_gate(spec: Mapping[str, object]) -> bool:
     """Return whether a pod spec has the scheduling gate of mcs."""
     return _GATE in get_list(spec, "schedulingGates")

@@ -3,7 +3,8 @@
 Two taints evict pods from a virtual node:
 
 - `not-ready` means that the scheduler has declared the target lost. The user's own tolerations
-  determine how long a pod waits for the target to recover.
+  determine how long a pod waits for the target to recover. A lost target is like an unreachable
+  node, so the user's limit for `unreachable` replaces the default limit for `not-ready`.
 - `unreachable` means that the node's Lease is not renewed, so only the agent or NATS is down. That
   must not evict any pod, so a proxy tolerates this taint without a time limit.
 
@@ -41,6 +42,11 @@ PROXY_TOLERATIONS: Final[tuple[dict[str, object], ...]] = (
     {"key": UNREACHABLE_TAINT, "operator": "Exists", "effect": NO_EXECUTE},
 )
 """The tolerations of every proxy: first for virtual nodes, then for unreachable nodes."""
+_DEFAULT_NOT_READY: Final = {
+    **PROXY_TOLERATIONS[1],
+    "key": NOT_READY_TAINT,
+    "tolerationSeconds": DEFAULT_SECONDS,
+}
 
 
 def to_proxy_tolerations(tolerations: Sequence[Toleration]) -> list[dict[str, object]]:
@@ -51,7 +57,7 @@ def to_proxy_tolerations(tolerations: Sequence[Toleration]) -> list[dict[str, ob
     """
     visible = (
         {**item, "key": NOT_READY_TAINT} if _limits_unreachable(item) else item
-        for item in tolerations
+        for item in _replace_default_limit(tolerations)
         if not (_limits_unreachable(item) and item.get("key"))
     )
     kept = {
@@ -72,7 +78,8 @@ def remove_unreachable_time_limits(tolerations: Sequence[Toleration]) -> list[di
         if _limits_unreachable(item) and not item.get("key")
     )
     lifted = (
-        _remove_time_limit(item) if _limits_unreachable(item) else item for item in tolerations
+        _remove_time_limit(item) if _limits_unreachable(item) else item
+        for item in _replace_default_limit(tolerations)
     )
     return [
         *{
@@ -90,6 +97,7 @@ def restore_unreachable_time_limit(
     The shortest limit of all matching tolerations applies, so it is enough to set that limit on the
     toleration of `unreachable`.
     """
+    tolerations = restore_default_limit(tolerations, originals)
     limits = [
         cast(int, item["tolerationSeconds"]) for item in originals if _limits_unreachable(item)
     ]
@@ -106,10 +114,12 @@ def restore_unreachable_time_limit(
 
 def select_tolerations_to_save(tolerations: Sequence[Toleration]) -> list[dict[str, object]]:
     """Return the user's tolerations that must be saved because a proxy replaces or repeats them."""
+    is_replaced = _build_not_ready_toleration(tolerations) != _DEFAULT_NOT_READY
     return [
         dict(item)
         for item in tolerations
-        if _may_be_set_aside(item) and not is_default_toleration(item)
+        if (_may_be_set_aside(item) and not is_default_toleration(item))
+        or (is_replaced and item == _DEFAULT_NOT_READY)
     ]
 
 
@@ -128,6 +138,7 @@ def to_user_tolerations(
         originals: The tolerations in the set-aside annotation.
         lifted: Whether `remove_unreachable_time_limits` produced the proxy's tolerations.
     """
+    on_proxy = restore_default_limit(on_proxy, originals)
     trusted = [item for item in originals if _may_be_set_aside(item)]
     stand_ins = [{**item, "key": NOT_READY_TAINT} for item in trusted if not item.get("key")]
     if lifted:
@@ -167,6 +178,36 @@ def remove_merged_tolerations(
         if covered and item not in stored
     ]
     return [item for item in wanted if item not in merged]
+
+
+def restore_default_limit(
+    on_proxy: Sequence[Toleration], originals: Sequence[Toleration]
+) -> list[Toleration]:
+    """Restore the default toleration of `not-ready` if it is among the saved `originals`."""
+    replacement = _build_not_ready_toleration(originals)
+    return [_DEFAULT_NOT_READY if item == replacement else item for item in on_proxy]
+
+
+def _replace_default_limit(tolerations: Sequence[Toleration]) -> list[Toleration]:
+    replacement = _build_not_ready_toleration(tolerations)
+    return [replacement if item == _DEFAULT_NOT_READY else item for item in tolerations]
+
+
+def _build_not_ready_toleration(declared: Sequence[Toleration]) -> Toleration:
+    """Return the toleration that a proxy gets in place of the default one for `not-ready`."""
+    own = (
+        item for item in declared if _limits_unreachable(item) and not is_default_toleration(item)
+    )
+    first = next(own, None)
+    not_ready = [
+        item
+        for item in declared
+        if item.get("key") in {None, "", NOT_READY_TAINT}
+        and item.get("effect") in {None, "", NO_EXECUTE}
+    ]
+    if first is None or not_ready != [_DEFAULT_NOT_READY]:
+        return _DEFAULT_NOT_READY
+    return {**_DEFAULT_NOT_READY, "tolerationSeconds": first["tolerationSeconds"]}
 
 
 def _remove_time_limit(toleration: Toleration) -> dict[str, object]:

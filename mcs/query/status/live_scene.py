@@ -139,7 +139,7 @@ def _describe_proxy(proxy: Proxy, latest: Placement | None) -> str:
 
 def _describe_delegate(latest: Placement) -> str:
     if latest.stage is PlacementStage.DECIDED:
-        return "booked"
+        return "gone" if latest.is_revoked else "booked"
     if latest.stage is PlacementStage.REJECTED:
         return "rejected"
     if latest.stage is PlacementStage.GONE:

@@ -12,7 +12,7 @@ from mcs.events.forecasts import Forecast
 from mcs.events.observations import DelegateObserved, ProxyObserved
 from mcs.kubernetes.pods.source_features import describe_required_features
 from mcs.lifecycle.reason_text import NO_FORECAST, format_forecast
-from mcs.lifecycle.user_messages import format_delegate_blocker
+from mcs.lifecycle.user_messages import format_delegate_blocker, format_release_advice
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.query.listings.pods import PodRow, PodStatus, build_pod_rows
@@ -176,9 +176,11 @@ def _list_advice(state: State, proxy: Proxy, row: PodRow) -> tuple[str, ...]:
             return (f"Check why Kueue has not admitted the pod: `{command}`.",)
         return ("Check the controller that added the gate, because mcs does not remove it.",)
     placement = state.ledger.get_live_placement(proxy.uid)
-    if placement is not None and not placement.phase.ended:
+    if placement is not None:
         target = state.membership.members.get(placement.target)
-        if placement.blocker or get_unreachable_reason(target):
+        if proxy.deleting and target is not None and target.lost and target.name != proxy.source:
+            return RUN_CHECK, format_release_advice(placement)
+        if not placement.phase.ended and (placement.blocker or get_unreachable_reason(target)):
             return (RUN_CHECK,)
     if row.status is PodStatus.FAILED or (placement is not None and placement.is_delegate_stuck):
         command = f"kubectl describe pod {shlex.quote(proxy.name)} -n {namespace}"
