@@ -15,6 +15,7 @@ class ActiveFaults:
         losses: The percentage of NATS messages that are lost, duplicated or delayed, by process.
         silent_until: The time until which all NATS traffic is dropped, by process.
         requests: The percentage of requests between processes that are lost or duplicated.
+        lost_requests: Whether all requests to other processes are lost, by process.
         api: The percentage of API server requests that fail, by cluster.
         late_writes_s: The maximum delay of the changes to pods that time out, by cluster.
         no_pods: The clusters in which requests to create a pod fail. The value says whether the pod
@@ -28,6 +29,7 @@ class ActiveFaults:
         self.losses: dict[str, int] = {}
         self.silent_until: dict[str, float] = {}
         self.requests = 0
+        self.lost_requests: dict[str, bool] = {}
         self.api: dict[str, int] = {}
         self.late_writes_s: dict[str, float] = {}
         self.no_pods: dict[str, bool] = {}
@@ -46,6 +48,7 @@ class ActiveFaults:
         self.losses.clear()
         self.silent_until.clear()
         self.requests = 0
+        self.lost_requests.clear()
         self.api.clear()
         self.late_writes_s.clear()
         self.no_pods.clear()

@@ -34,6 +34,7 @@ from simulator.plan import (
     LateWrites,
     LoseTail,
     LossyConnection,
+    LostRequests,
     NatsDown,
     NoPods,
     Partition,
@@ -86,6 +87,8 @@ class FaultInjector:
                 )
             case LossyConnection():
                 await self._set_temporarily(faults.losses, item.process, item.rate, item.for_s)
+            case LostRequests():
+                await self._set_temporarily(faults.lost_requests, item.process, True, item.for_s)
             case BadRequests():
                 faults.requests = item.rate
                 await self._fault_phase.wait(item.for_s)

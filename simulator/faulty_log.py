@@ -123,6 +123,7 @@ class FaultyLog(ProcessLog):
         # The request is lost (0), is delivered twice (1), or is delivered once (2).
         outcome = random.randrange(2) if rate and random.randrange(100) < rate else 2
         outcome = 0 if self._faults.remaining_silence_s(self._process) else outcome
+        outcome = 0 if self._faults.lost_requests.get(self._process) else outcome
         self._observer.read(self._process, subject)
 
         async def send() -> bytes:

@@ -486,6 +486,13 @@ class BadRequests(Item, frozen=True, kw_only=True):
     rate: int
 
 
+class LostRequests(Item, frozen=True, kw_only=True):
+    """A fault that drops all requests of one process to other processes."""
+
+    process: str
+    for_s: float
+
+
 class BadFrame(Item, frozen=True, kw_only=True):
     """A fault that stores an unreadable or forged message on a subject of `cluster`."""
 
@@ -595,6 +602,7 @@ Fault = (
     | SlowDelivery
     | LossyConnection
     | BadRequests
+    | LostRequests
     | BadFrame
     | ApiErrors
     | LateWrites

@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 
 from simulator.cluster_plan import ClusterPlan
+from simulator.failover_generator import generate_failover_plan
 from simulator.fault_generator import FaultGenerator, generate_startup_faults
 from simulator.full_fleet_generator import generate_full_fleet_plan
 from simulator.groups_generator import generate_groups_plan
@@ -42,6 +43,7 @@ FIRST_FULL_FLEET_SEED: Final = 40_000_000
 
 FIRST_GROUPS_SEED: Final = 50_000_000
 """The first seed whose pod groups have controllers, and are disrupted while they run."""
+FIRST_FAILOVER_SEED: Final = 60_000_000
 
 # Every 40th seed loses acknowledged messages, and every 25th seed has no faults at all.
 _DATA_LOSS_PERIOD: Final = 40
@@ -62,8 +64,11 @@ def generate_plan(seed: int) -> Plan:
     from `FIRST_HIDDEN_RULES_SEED` on produce clusters with rules that mcs does not know instead,
     and seeds from `FIRST_RESERVATIONS_SEED` on produce plans with node reservations. Seeds from
     `FIRST_FULL_FLEET_SEED` on produce a full fleet with a backlog, and seeds from
-    `FIRST_GROUPS_SEED` on produce disrupted pod groups.
+    `FIRST_GROUPS_SEED` on produce disrupted pod groups. From `FIRST_FAILOVER_SEED` on, a target
+    fails just as pods are placed there.
     """
+    if seed >= FIRST_FAILOVER_SEED:
+        return generate_failover_plan(seed, _create_random(seed, "failover"))
     if seed >= FIRST_GROUPS_SEED:
         return generate_groups_plan(seed, _create_random(seed, "groups"))
     if seed >= FIRST_FULL_FLEET_SEED:

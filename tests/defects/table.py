@@ -2,6 +2,7 @@
 
 from tests.defects.of_autoscaling import OF_AUTOSCALING
 from tests.defects.of_clusters import OF_CLUSTERS
+from tests.defects.of_failover import OF_FAILOVER
 from tests.defects.of_full_fleets import OF_FULL_FLEETS
 from tests.defects.of_processes import OF_PROCESSES
 from tests.defects.of_reservations import OF_RESERVATIONS
@@ -14,6 +15,7 @@ _ALL = (
     *OF_CLUSTERS,
     *OF_AUTOSCALING,
     *OF_THE_GUARANTEE,
+    *OF_FAILOVER,
     *OF_RESERVATIONS,
     *OF_FULL_FLEETS,
 )

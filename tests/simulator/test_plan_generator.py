@@ -19,6 +19,7 @@ from simulator.plan import (
     Upgrade,
 )
 from simulator.plan_generator import (
+    FIRST_FAILOVER_SEED,
     FIRST_FULL_FLEET_SEED,
     FIRST_HIDDEN_RULES_SEED,
     FIRST_HOSTILE_SEED,
@@ -55,6 +56,7 @@ def test_every_kind_of_operation_and_fault_is_generated():
     seeds = (*SEEDS, *hostile_seeds, *HIDDEN_RULES_SEEDS, *RESERVATIONS_SEEDS, *FULL_FLEET_SEEDS)
     plans = [generate_plan(seed) for seed in seeds]
     assert {type(item) for plan in plans for item in plan.workload} == set(Operation.__args__)
+    plans += [generate_plan(FIRST_FAILOVER_SEED + offset) for offset in range(10)]
     assert {type(item) for plan in plans for item in plan.faults} == set(Fault.__args__)
     assert any(isinstance(item, Job) and item.size for plan in plans for item in plan.workload)
     upgrades = [item for plan in plans for item in plan.workload if isinstance(item, Upgrade)]

@@ -1,0 +1,15 @@
+"""The simulator on plans in which a target fails just as pods are placed there."""
+
+import pytest
+
+from simulator.campaign import run_block
+from simulator.plan_generator import FIRST_FAILOVER_SEED
+from tests.support.seeds import SEEDS
+
+
+@pytest.mark.parametrize("count", [4, pytest.param(SEEDS, marks=pytest.mark.soak)])
+def test_no_pod_runs_twice_after_a_late_manifest_request_or_a_change_of_leader(count):
+    block = run_block(FIRST_FAILOVER_SEED, FIRST_FAILOVER_SEED + count)
+
+    assert [(each.seed, each.text) for each in block.failures] == []
+    assert block.mechanism_counts["a placement was revoked"] > 0
