@@ -21,7 +21,6 @@ from simulator.plan import (
     Plan,
     SlowDelivery,
 )
-from simulator.timings import SHORT
 
 _SOURCE: Final = "agent-c1-1"
 _TARGET: Final = "agent-c2-1"
@@ -45,7 +44,7 @@ def generate_failover_plan(seed: int, random: Random) -> Plan:
         fault_phase_s=45,
         workload=tuple(bursts),
         faults=tuple(sorted(faults, key=lambda item: item.at_s)),
-        timings=SHORT,
+        failover=True,
     )
 
 

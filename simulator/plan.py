@@ -627,6 +627,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         faults: The faults to inject.
         adapter: Whether the processes use the real NATS adapter instead of the in-memory log.
         trims: Whether the schedulers compact and trim the log every few seconds.
+        failover: Whether a target fails just as pods are placed there.
         hidden_rules: Whether the clusters have rules that mcs does not know. All pods are then
             probes.
         score: The scoring policy of the schedulers.
@@ -645,6 +646,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     faults: tuple[Fault, ...]
     adapter: bool = False
     trims: bool = False
+    failover: bool = False
     hidden_rules: bool = False
     score: str = "most-replicas"
     reserve_after_s: int = 0
@@ -660,7 +662,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def timings(self) -> Timings:
         """The timeouts and intervals of the run."""
-        return SHORT if self.hidden_rules or self.groups else ORDINARY
+        return SHORT if self.failover or self.hidden_rules or self.groups else ORDINARY
 
     @property
     def groups(self) -> list[GroupWorkload]:

@@ -53,7 +53,7 @@ class ProxyTable:
     Attributes:
         proxies: The proxies by UID.
         users: The user who created each proxy. No decision depends on it, so it is not hashed.
-        workloads: The workload of each proxy that has one. It is not hashed either.
+        workloads: The workload of each proxy that has one. Stored digests do not cover it.
         queue: The proxies that wait for a placement.
         class_reasons: The current reasons why the pods of each equivalence class wait.
         replicas: The proxies that topology rules relate to each other.

@@ -51,7 +51,7 @@ async def test_pods_leave_a_dead_target_and_a_drain_brings_replicas_back():
         await c1.add_nodes(1)
 
         federation.agents["c2"].kill()
-        await c1.apply([pod("late")])
+        await c1.apply([pod("late", namespace="default")])
         await wait_until_running(federation, "late", "node")
         assert any(each["event"].get("is_revoked") for each in await federation.events())
 

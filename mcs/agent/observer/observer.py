@@ -117,8 +117,7 @@ class ClusterObserver:
         self._preferences = preferences
         self._publisher = publisher
         self._clock = clock
-        self._nodes = nodes
-        self._pods = pods
+        self._nodes, self._pods = nodes, pods
         self._objects = objects
         self._devices = DeviceInformer(cluster, clock, nodes, pods)
         self._cluster_status = cluster_status

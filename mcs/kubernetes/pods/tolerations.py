@@ -114,13 +114,14 @@ def restore_unreachable_time_limit(
 
 def select_tolerations_to_save(tolerations: Sequence[Toleration]) -> list[dict[str, object]]:
     """Return the user's tolerations that must be saved because a proxy replaces or repeats them."""
-    is_replaced = _build_not_ready_toleration(tolerations) != _DEFAULT_NOT_READY
-    return [
+    saved = [
         dict(item)
         for item in tolerations
-        if (_may_be_set_aside(item) and not is_default_toleration(item))
-        or (is_replaced and item == _DEFAULT_NOT_READY)
+        if _may_be_set_aside(item) and not is_default_toleration(item)
     ]
+    if _build_not_ready_toleration(tolerations) != _DEFAULT_NOT_READY:
+        saved.append(dict(_DEFAULT_NOT_READY))
+    return saved
 
 
 def to_user_tolerations(
