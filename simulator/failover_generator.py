@@ -25,15 +25,17 @@ from simulator.plan import (
 _SOURCE: Final = "agent-c1-1"
 _TARGET: Final = "agent-c2-1"
 _FAILS_AT_S: Final = 5.0
+_PODS: Final = (("small", 200, ""), ("large", 1500, ""), ("pinned", 200, "c2"))
+"""The name, CPU request and pin of each kind of pod. A large pod returns to the same target."""
 
 
 def generate_failover_plan(seed: int, random: Random) -> Plan:
     """Generate a plan in which the roomiest target fails a moment before pods are created."""
     bursts = (
         Burst(
-            at_s=_FAILS_AT_S + 0.1, cluster="c1", name=name, count=2, milli=200, run_s=20, pin=pin
+            at_s=_FAILS_AT_S + 0.1, cluster="c1", name=name, count=2, milli=milli, run_s=20, pin=pin
         )
-        for name, pin in random.sample([("free", ""), ("pinned", "c2")], random.randint(1, 2))
+        for name, milli, pin in random.sample(_PODS, random.randint(1, 2))
     )
     faults = [*_draw_target_faults(random), *_draw_leader_change(random)]
     return Plan(

@@ -7,9 +7,11 @@ from simulator.plan_generator import FIRST_FAILOVER_SEED
 from tests.support.seeds import SEEDS
 
 
-@pytest.mark.parametrize("count", [4, pytest.param(SEEDS, marks=pytest.mark.soak)])
-def test_no_pod_runs_twice_after_a_late_manifest_request_or_a_change_of_leader(count):
-    block = run_block(FIRST_FAILOVER_SEED, FIRST_FAILOVER_SEED + count)
+@pytest.mark.parametrize(
+    ("first", "end"), [(15, 17), pytest.param(0, SEEDS, marks=pytest.mark.soak)]
+)
+def test_no_pod_runs_twice_after_a_late_manifest_request_or_a_change_of_leader(first, end):
+    block = run_block(FIRST_FAILOVER_SEED + first, FIRST_FAILOVER_SEED + end)
 
     assert [(each.seed, each.text) for each in block.failures] == []
     assert block.mechanism_counts["a placement was revoked"] > 0
