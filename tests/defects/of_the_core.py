@@ -39,7 +39,7 @@ OF_THE_CORE = (
         ("I2", "I5"),
         (
             Edit(
-                observation_folds._fold_delegate,
+                observation_folds._apply_delegate_report,
                 "_record_run(state, placement)\n                state.inventory.free_allocation",
                 "_record_run(state, placement)\n                (lambda _: None)",
             ),
@@ -255,8 +255,8 @@ OF_THE_CORE = (
         (
             Edit(
                 withdrawals._decide_placement_end,
-                "and placement.is_rejected_by_kubelet",
-                "and False",
+                "(placement.is_rejected_by_kubelet",
+                "(False",
             ),
         ),
     ),
