@@ -17,6 +17,7 @@ class Outcome:
         failed: The number of user's pods in the phase Failed.
         refusal: The error with which the API server refused the pod, if no pod exists.
         evicted: The uids of the user's pods that mcs has evicted. The numbers exclude these pods.
+        used_unknown_autoscaler: Whether the source got nodes from a pool that mcs does not know.
     """
 
     runs: tuple[tuple[str, str], ...] = ()
@@ -25,6 +26,7 @@ class Outcome:
     failed: int = 0
     refusal: str = ""
     evicted: frozenset[str] = frozenset()
+    used_unknown_autoscaler: bool = False
 
     @property
     def is_remote(self):
@@ -77,8 +79,7 @@ def list_shortfalls(workload, plain, elected):
     # A group may be split while it moves, and may choose another cluster after its pods have ended.
     if workload.group in {"gang", "one"} and workload.exit_code is None and len(clusters) > 1:
         return [f"the group is split between {' and '.join(sorted(clusters))}"]
-    if workload.group and 0 < plain.started < workload.replicas:
-        # The source cannot run the whole group, so mcs may keep it waiting for another cluster.
+    if workload.group and _may_group_wait(workload, plain, elected):
         return []
     if SOURCE not in workload.allowed_clusters:
         # The user has ruled out the only cluster in which the plain workload can run.
@@ -97,3 +98,12 @@ def list_shortfalls(workload, plain, elected):
             "was not refused, did not fail, and did not run in another cluster"
         )
     return shortfalls
+
+
+def _may_group_wait(workload, plain, elected):
+    """Return whether one of the guarantee's exceptions for pod groups applies."""
+    if plain.used_unknown_autoscaler and workload.group != "inferred":
+        return True
+    # If the source cannot run the whole group, mcs may keep the group for another cluster. In a
+    # group of size 1, the first pod must start anyway.
+    return 0 < plain.started < workload.replicas and (workload.group != "one" or elected.started)

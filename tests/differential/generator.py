@@ -85,9 +85,12 @@ def _generate_workload(dice):
 
 def _add_group_and_late_object(dice, workload):
     late_object = dice.pick(0.15, *LATE_OBJECTS)
+    group = dice.pick(0.55 if workload.replicas > 1 else 0.1, *GROUPS)
+    # Plain pods that exit can take turns on a node, which does not show that they fit together.
+    takes_turns = workload.replicas > 1 and workload.exit_code is not None
     return replace(
         workload,
-        group=dice.pick(0.55 if workload.replicas > 1 else 0.1, *GROUPS),
+        group="one" if group and takes_turns else group,
         late_object=late_object,
         late_trigger=late_object and dice.choice(LATE_TRIGGERS),
     )

@@ -6,7 +6,7 @@ import itertools
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from tests.differential.admission import serve_webhooks
 from tests.differential.case_setup import (
@@ -110,6 +110,8 @@ class RunningVariant:
         for stand_ins in self._stand_ins:
             await stand_ins.reconcile(self._history.list_existing_pods(self.namespace))
         outcome = summarize_pods(self._history.list_pods(self.namespace), self._refusal)
+        if self._stand_ins[0].has_grown_unknown_pool:
+            outcome = replace(outcome, used_unknown_autoscaler=True)
         if outcome != self.outcome or self._is_plain_workload_on_its_way():
             self.outcome, self._changed_s = outcome, time.monotonic()
 

@@ -41,6 +41,10 @@ class StandIns:
     def is_scaling_up(self):
         return self._boot_ends_s is not None
 
+    @property
+    def has_grown_unknown_pool(self):
+        return self._setup.autoscaler == "unknown" and self._nodes > self._setup.nodes
+
     async def reconcile(self, pods):
         """Take the steps that are due for the existing pods of the variant."""
         pods = [pod for pod in pods if pod.cluster == self._cluster]
