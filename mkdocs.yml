@@ -125,6 +125,7 @@ nav:
       - observability/capacity-planning.md
   - Troubleshooting:
       - troubleshooting/README.md
+      - troubleshooting/switch-off.md
       - troubleshooting/pending-pods.md
       - troubleshooting/terminating-pods.md
       - troubleshooting/remote-pods.md

@@ -72,7 +72,7 @@ _GROUPS: Final = {
         "estimate": "Compare a federation with separate clusters by simulation.",
     },
     "Administer": {
-        "cluster": "Cordon, uncordon or remove clusters.",
+        "cluster": "Cordon or remove clusters, or switch mcs off and on.",
         "release": "Finish the deletion of a pod whose target is unreachable.",
         "nats": "Manage the accounts and certificates for nats-server.",
         "streams": "Create or check the streams in NATS.",

@@ -199,6 +199,11 @@ class Keys(msgspec.Struct, frozen=True):
         return self.key("force-local")
 
     @property
+    def switched_off_annotation(self) -> str:
+        """The annotation on the namespace of mcs that records when mcs was switched off."""
+        return self.key("switched-off")
+
+    @property
     def queue_quota_annotation(self) -> str:
         """The annotation for a Kueue ClusterQueue's share of the federation, such as `50%`."""
         return self.key("quota")

@@ -321,10 +321,14 @@ class RemoveNode(Item, frozen=True, kw_only=True):
 
 
 class CordonCluster(Item, frozen=True, kw_only=True):
-    """An operation that runs `mcs cluster cordon`, and `uncordon` after `for_s` seconds."""
+    """An operation that runs `mcs cluster cordon`, and `uncordon` after `for_s` seconds.
+
+    With `switches_off`, the operation switches the cluster's agent off and on instead.
+    """
 
     cluster: str
     for_s: float
+    switches_off: bool = False
 
 
 class CloseNamespace(Item, frozen=True, kw_only=True):

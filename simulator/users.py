@@ -36,6 +36,7 @@ from simulator.clusters import (
 from simulator.fault_phase import FaultPhase
 from simulator.groups.owners import GroupOwners
 from simulator.hidden_rules import CUSTOM_SCHEDULER, LAST_GATE
+from simulator.off_switch import switch_off
 from simulator.plan import (
     Administration,
     BreakStarts,
@@ -161,6 +162,8 @@ class Users:
                 await self._cordon_node(item)
             case RemoveNode():
                 await self._remove_node(self._world.clusters[item.cluster], item)
+            case CordonCluster(switches_off=True):
+                await switch_off(self._world, item, self._retry, self._fault_phase)
             case CordonCluster():
                 self._world.append_command(OperatorAction.CORDON, item.cluster)
                 await self._fault_phase.wait(item.for_s)

@@ -60,7 +60,7 @@ def build_fallback_policy(keys: Keys) -> list[Json]:
             build_refusing_validation(
                 "the node selector, affinity or topology spread of this pod uses a cluster label, "
                 "so only mcs can place the pod, but the mcs webhook did not admit it. Create the "
-                "pod again when the mcs agent of this cluster is running"
+                "pod again when the mcs agent of this cluster is running and mcs is switched on"
             )
         ],
         namespaces=OPTED_IN_SELECTOR,
@@ -98,7 +98,7 @@ def build_namespace_fallback_policy(keys: Keys) -> list[Json]:
                 "this pod is elected by its namespace, and has a cluster name, a pod group or a "
                 "rule about cluster labels, so only mcs can place the pod. However, the mcs "
                 "webhook did not admit it. Create the pod again when the mcs agent of this cluster "
-                "is running",
+                "is running and mcs is switched on",
                 unless=f"{scope} != {quote_cel(ELECT_ALL)} && !({CEL_RUNS_TO_COMPLETION})",
             )
         ],

@@ -109,6 +109,7 @@ class Agent:
         self._backoff_s = settings.retry_s
         identity = f"{settings.cluster}-{draw_id()}"
         self._lease = LeaderElector(cluster, clock, Keys(settings.domain), settings.lease, identity)
+        self._lease.get_annotations = self._confirm_switch
 
     def stop(self) -> None:
         """Request a graceful shutdown, in which `run` leaves the federation and returns.
@@ -134,6 +135,15 @@ class Agent:
                 await self._run_term()
             for task in always:
                 task.cancel()
+
+    def _confirm_switch(self) -> dict[str, str | None]:
+        """Return the Lease annotation that shows `mcs cluster off` that no delegates are created.
+
+        A leader that has not joined the federation, for example because NATS is down, does not
+        watch the switch. It creates no delegates either, and writes its identity instead.
+        """
+        value = self.context.switch.get_confirmation() if self.context else self._lease.identity
+        return {Keys(self.settings.domain).switched_off_annotation: value or None}
 
     async def _check_name(self) -> None:
         """Verify that the cluster name does not belong to another cluster.

@@ -10,6 +10,7 @@ from mcs.agent.leader_election import LeaderElector
 from mcs.agent.observer.namespace_preferences import NamespacePreferences
 from mcs.agent.observer.observer import ClusterObserver
 from mcs.agent.observer.publisher import ObservationPublisher
+from mcs.agent.off_switch import OffSwitch
 from mcs.agent.sealed.exchanges import AgentExchanges
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.log.cluster_status import ClusterStatus
@@ -72,7 +73,8 @@ class AgentContext:
         self.publisher = publisher
         self.recorder = EventRecorder(self.cluster, clock)
         self.nodes = NodeInformer(self.cluster, self.keys, clock)
-        self.namespaces = NamespaceInformer(self.cluster, clock)
+        self.switch = OffSwitch(settings.lease.namespace, self.keys)
+        self.namespaces = NamespaceInformer(self.cluster, clock, self.switch.on_namespace)
         self.pods = PodInformer(
             self.cluster,
             self.keys,

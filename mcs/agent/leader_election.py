@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
 from typing import Final
 
 import msgspec
@@ -39,6 +40,7 @@ class LeaderElector:
         identity: The holder identity, which is unique to this process.
         known: The last known position in each stream. `acquire` loads it from the Lease. The leader
             updates it, and each renewal writes it back.
+        get_annotations: Returns further annotations for each renewal. None removes an annotation.
     """
 
     def __init__(
@@ -46,6 +48,7 @@ class LeaderElector:
     ) -> None:
         self.identity = identity
         self.known: dict[Stream, StreamFingerprint] = {}
+        self.get_annotations: Callable[[], dict[str, str | None]] = dict
         self._cluster = cluster
         self._clock = clock
         self._settings = settings
@@ -225,7 +228,8 @@ class LeaderElector:
         metadata = {
             "resourceVersion": lease.metadata.resource_version,
             "annotations": {
-                self._annotation: msgspec.json.encode(self._unknown_streams | self.known).decode()
+                self._annotation: msgspec.json.encode(self._unknown_streams | self.known).decode(),
+                **self.get_annotations(),
             },
         }
         await self._cluster.patch(

@@ -1,7 +1,7 @@
-"""`mcs cluster`: cordons, uncordons or removes clusters.
+"""`mcs cluster`: cordons, uncordons or removes clusters, and switches mcs off and on.
 
-Each subcommand appends one event with the operator's name, and the active scheduler carries it out.
-If no scheduler is active, the event takes effect when a scheduler becomes active.
+`off` and `on` use only the clusters' API servers. Each other subcommand appends one event with the
+operator's name, which takes effect as soon as a scheduler is active.
 """
 
 from __future__ import annotations
@@ -14,15 +14,17 @@ import click
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.options import (
     by_option,
+    combine_options,
     format_help_epilog,
     nats_options,
+    option_with_env_var,
     pop_log_source,
 )
 
 
 @click.group()
 def cluster() -> None:
-    """Cordon, uncordon or remove clusters.
+    """Cordon or remove clusters, or switch mcs off and on.
 
     To list the clusters, run `mcs get clusters`.
     """
@@ -73,6 +75,54 @@ def remove(*, name: str, by: str, confirm_dead: bool, **options: Any) -> None:
             f"run: mcs cluster remove {name} --confirm-dead"
         )
     _send("remove", name, by, options)
+
+
+_switch_options = combine_options(
+    option_with_env_var(
+        "--kubeconfig FILE", help="Kubeconfig file. Default: the same as for kubectl."
+    ),
+    option_with_env_var(
+        "--namespace NAME", default="mcs-system", help="Namespace in which mcs is installed."
+    ),
+    click.argument("contexts", metavar="CONTEXT…", nargs=-1, required=True),
+)
+
+
+@cluster.command(
+    short_help="Switch mcs off in an incident.",
+    epilog=format_help_epilog(
+        ("mcs cluster off kind-c1 kind-c2", ""),
+        notes="If an agent is down, name all clusters, so that the command can verify that a "
+        "waiting pod does not run elsewhere.",
+    ),
+)
+@_switch_options
+def off(**options: Any) -> None:
+    """Switch mcs off in an incident. Running pods keep running.
+
+    New and waiting elected pods start as ordinary pods of their cluster, except for gangs and pods
+    that must run in another cluster. mcs places no pods from or in these clusters.
+
+    The command needs only an administrator's kubeconfig, and works while mcs or NATS is down.
+    """
+    _switch(off=True, **options)
+
+
+@cluster.command(epilog=format_help_epilog(("mcs cluster on kind-c1 kind-c2", "")))
+@_switch_options
+def on(**options: Any) -> None:
+    """Switch mcs on again, so that it places new and Pending pods."""
+    _switch(off=False, **options)
+
+
+def _switch(**options: Any) -> None:
+    from mcs.commands.cli_support.progress import InstallProgressDisplay
+    from mcs.install.switch import switch_contexts
+
+    if not all(options["contexts"]):
+        raise click.UsageError("a context is empty: list them with `kubectl config get-contexts`")
+    with InstallProgressDisplay() as progress:
+        asyncio.run(switch_contexts(progress=progress, **options))
 
 
 def _send(verb: str, name: str, by: str, options: dict[str, Any]) -> None:

@@ -19,6 +19,7 @@ class Exclusion(StrEnum):
         PINNED_ELSEWHERE: The pod is pinned to another cluster, which the detail names.
         GROUP_ELSEWHERE: The pod's group runs in another cluster, which the detail names. Without a
             detail, the pod's source is too small for the group, and so are all other clusters.
+        AGENT_STOPPED: The agent has shut down, or mcs is switched off in the cluster in `detail`.
         VIRTUAL_NODE_CORDONED: The cluster's virtual node is cordoned in the pod's source.
         BACKOFF: The cluster is backed off. The detail says why the last attempt failed.
         NAMESPACE_NOT_ENABLED: The namespace is not labeled for mcs. The detail is its name.
@@ -122,6 +123,11 @@ class Excluded(
     reason: Exclusion
     detail: str = ""
     is_firm: bool = False
+
+    @property
+    def is_switched_off(self) -> bool:
+        """Whether the cause is that mcs is switched off in the cluster that `detail` names."""
+        return self.reason is Exclusion.AGENT_STOPPED and bool(self.detail)
 
 
 class GroupTooLarge(

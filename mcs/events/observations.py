@@ -59,6 +59,7 @@ class ClusterHeartbeat(Event, tag="cluster.heartbeat", frozen=True, kw_only=True
         largest_node: The most allocatable CPU and the most allocatable memory of any node.
         relay: Whether the cluster runs `mcs relay`.
         reservable_percent: The share of the cluster's nodes that waiting pods may reserve.
+        switched_off: Whether an administrator has run `mcs cluster off` for the cluster.
     """
 
     allocatable: dict[str, Count] = {}
@@ -72,6 +73,7 @@ class ClusterHeartbeat(Event, tag="cluster.heartbeat", frozen=True, kw_only=True
     relay: SinceSchema8[bool] = False
     largest_node: SinceSchema8[dict[str, Count]] = {}
     reservable_percent: SinceSchema9[Count] = 100
+    switched_off: SinceSchema13[bool] = False
 
 
 class ClusterLeft(Event, tag="cluster.left", frozen=True, kw_only=True):

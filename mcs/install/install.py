@@ -20,6 +20,7 @@ from mcs.errors import Busy, ClusterError, NotReady, Unreachable
 from mcs.install.changes import compare_settings
 from mcs.install.checks.check import CheckSeverity
 from mcs.install.checks.collectors.preflight import run_preflight_checks
+from mcs.install.checks.off_switch import format_switch_command, read_switch
 from mcs.install.federation_identity import check_federation
 from mcs.install.kept_access import (
     describe_missing_query_binding,
@@ -51,6 +52,7 @@ from mcs.install.sites import NAMESPACE, InstallationSite, connect_to_clusters
 from mcs.install.smoke_test import run_test_pods
 from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.json_data import Json, get_dict
+from mcs.names import Keys
 from mcs.text.styled_text import replace_control_characters
 
 _PLACEHOLDER_URL: Final = "tls://ADDRESS:4222"
@@ -130,7 +132,9 @@ async def install(
         cordoned = await wait_for_clusters_to_join(sites, folder, progress, options.policy)
         for name in sorted(cordoned.intersection(names)):
             progress.warn(f"{name} is cordoned, so it gets no test pod")
-        tested = [site for site in sites if site.name not in cordoned]
+        tested = await _omit_switched_off(
+            [site for site in sites if site.name not in cordoned], progress
+        )
         async with warn_about_platforms_afterwards(sites, progress):
             await run_test_pods(tested, images, progress)
         for site in layout.ui_sites:
@@ -179,6 +183,20 @@ async def render_install_manifests(options: InstallOptions, folder: CredentialsF
         for site in sites
     )
     return manifests + "".join(f"# {replace_control_characters(line)}\n" for line in plan)
+
+
+async def _omit_switched_off(
+    sites: Sequence[InstallationSite], progress: InstallProgress
+) -> list[InstallationSite]:
+    """Return the clusters in which mcs is switched on, and warn about the other clusters."""
+    remaining = []
+    for site in sites:
+        if await read_switch(site.api, NAMESPACE, Keys(site.domain)):
+            command = format_switch_command("on", [site.context], NAMESPACE)
+            progress.warn(f"mcs stays switched off in {site.name} until you run: {command}")
+        else:
+            remaining.append(site)
+    return remaining
 
 
 async def _plan(

@@ -15,7 +15,7 @@ from mcs.install.sites import NAMESPACE, InstallationSite
 from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.kinds import PODS
 from mcs.projections.state import State
-from mcs.query.listings.clusters import describe_cluster_states
+from mcs.query.listings.clusters import SWITCHED_OFF, describe_cluster_states
 
 _TIMEOUT_S = 120.0
 
@@ -72,7 +72,7 @@ def _describe_membership_problem(state: State, name: str) -> str:
     conditions = [
         each
         for each in describe_cluster_states(state, member)
-        if each != "ok" and not each.endswith("cordoned")
+        if each not in {"ok", SWITCHED_OFF} and not each.endswith("cordoned")
     ]
     return f"is not ready ({', '.join(conditions)})" if conditions else ""
 

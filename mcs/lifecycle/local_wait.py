@@ -9,6 +9,7 @@ Pending pod. The pod stays a proxy, and is held whenever another cluster tries t
     bound or finished                                  end the hold
     being deleted, and no scheduler reacts             remove the finalizer
     placed in another cluster                          hold the pod, unless its gate is enough
+    mcs is switched off, and the pod may fall back     let the pod wait locally
     another controller's gate has been there for long  replace the gate of mcs with a hold
     rejected for good, and no cluster is left          fail the pod
     must not run in its source                         hold the pod, unless it is gated
@@ -101,6 +102,7 @@ class WaitView(msgspec.Struct, frozen=True, kw_only=True):
         age_s: The time since the pod was created.
         scale_up_in_s: The time until `grow_after_s` has passed for the pod. It is negative later.
         falls_back: Whether the pod may run in its source while no scheduler is active.
+        is_off: Whether mcs is switched off in the source.
         trusts_gate: Whether it is certain that no request to remove the gate is still on its way.
         awaits_node: Whether the source's autoscaler is adding a node for the pod.
         refusal: The status of the last delegate that a kubelet rejected for good, if any.
@@ -117,6 +119,7 @@ class WaitView(msgspec.Struct, frozen=True, kw_only=True):
     age_s: float = 0.0
     scale_up_in_s: float = -UNGATE_AFTER_S
     falls_back: bool = True
+    is_off: bool = False
     trusts_gate: bool = True
     awaits_node: bool = False
     refusal: DelegateStatus | None = None
@@ -172,6 +175,8 @@ def reconcile_local_wait(view: WaitView, keys: Keys) -> WaitStep | None:
         return None
     if pod.metadata.deletion_timestamp:
         return _let_go(view, keys)
+    if view.is_off and view.falls_back and view.may_stay:
+        return WaitLocally() if state in {PodState.GATED, PodState.HELD} else None
     if list_non_mcs_scheduling_gates(pod.spec):
         return _give_way_to_other_gates(view, state)
     return _fail_if_refused(view, state) or _wait_or_hold(view, state)
@@ -207,6 +212,9 @@ def _hold_for_delegate(
 ) -> WaitStep | None:
     pod = view.log.proxy
     if state is PodState.DELEGATING or (state is PodState.GATED and view.trusts_gate):
+        return None
+    if view.is_off and state is PodState.WAITING:
+        # Without a hold, the target gets no manifest, so the source may still bind the pod.
         return None
     # Each placement writes its own value. That changes the pod's resourceVersion, so an earlier
     # request to remove the gate or the hold cannot succeed anymore.

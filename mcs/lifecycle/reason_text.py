@@ -68,6 +68,11 @@ def format_reason(reason: Exclusion | TerminationCause) -> str:
     return reason.replace("-", " ")
 
 
+def describe_switched_off(cluster: str) -> str:
+    """Say that mcs is switched off in a cluster, and name the command that switches it on."""
+    return f"mcs is switched off in {cluster} until an administrator runs `mcs cluster on`"
+
+
 def format_pool(pool: NodePoolObserved) -> str:
     """Describe a node pool and its size, as in `pool a100, 2 of 8 nodes`."""
     of = f" of {pool.limit}" if pool.limit else ""
@@ -120,6 +125,8 @@ def format_verdict(verdict: Verdict) -> str:
 
 def _format_exclusion(verdict: Excluded) -> str:
     reason, detail = verdict.reason, verdict.detail
+    if verdict.is_switched_off:
+        return describe_switched_off(detail)
     if reason is Exclusion.GROUP_ELSEWHERE and not detail:
         return "cannot run the other pods of its group"
     if reason is Exclusion.GROUP_ELSEWHERE and verdict.is_firm:

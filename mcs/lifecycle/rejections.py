@@ -135,6 +135,11 @@ def reject_missing_manifest(placement: Placement, message: str) -> DelegateRejec
     return _build_rejection(placement, NOT_SENT, message)
 
 
+def reject_while_switched_off(placement: Placement) -> DelegateRejected:
+    """Return the rejection for a placement that arrives while mcs is switched off in its target."""
+    return _build_rejection(placement, NOT_SENT, f"mcs is switched off in {placement.target}")
+
+
 def reject_name_taken(placement: Placement) -> DelegateRejected:
     """Return the rejection for a delegate whose name is used by a pod that mcs did not create."""
     text = f'pods "{placement.delegate}" already exists, and is not a delegate of mcs'

@@ -19,6 +19,7 @@ from mcs.query.why.answers import (
     answer_for_log_reader,
     describe_missing_workload,
     find_pods,
+    format_switched_off_note,
     suggest_workload,
 )
 from mcs.query.why.explainer import PodExplanation
@@ -61,7 +62,8 @@ async def explain_by_name(
             raise BadSettings(f"--compare needs a pod: name one, such as {rows[0].name}")
         if rows:
             return answer_for_log_reader(state, reference, rows, moment.time_ns)
-    raise NotInLog(_describe_missing_name(state, name, cluster, missing_pod))
+    problem = _describe_missing_name(state, name, cluster, missing_pod)
+    raise NotInLog(problem + format_switched_off_note(state, cluster))
 
 
 async def explain_through_cluster(

@@ -8,6 +8,7 @@ from mcs.events.decisions import Excluded, Exclusion, Verdict
 
 _REASONS_WITH_SAFE_DETAIL: Final = frozenset(
     {
+        Exclusion.AGENT_STOPPED,
         Exclusion.PINNED_ELSEWHERE,
         Exclusion.GROUP_ELSEWHERE,
         Exclusion.NO_SUCH_TARGET,

@@ -141,6 +141,7 @@ def _describe_cluster(event: ClusterJoined | ClusterHeartbeat | ClusterLeft) -> 
             )
         case ClusterHeartbeat():
             counts = f"{event.nodes} nodes, {event.pods} pods, "
+            counts = f"switched off, {counts}" if event.switched_off else counts
             read = f", read up to decision {event.decision.sequence}"
             return build_text(
                 quiet("heartbeat: "), counts, format_amounts(event.free), " free", quiet(read)

@@ -92,6 +92,7 @@ class ReferenceFleet:
         self.silent = {
             m.name for m in alive if m.last_seen_ms < heard_ms and state.features.failover
         }
+        alive = [member for member in alive if not member.heartbeat.switched_off]
         self._backed_off = {target for target, *_ in state.rests.get_active(state.elapsed_ms)}
         targets = [
             member.name

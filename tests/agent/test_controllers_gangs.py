@@ -6,7 +6,7 @@ import pytest
 
 from mcs.errors import Busy, Forbidden, Unreachable
 from mcs.events.decisions import Policy
-from mcs.kubernetes.kinds import EVENTS, PODS
+from mcs.kubernetes.kinds import EVENTS, NAMESPACES, PODS
 from tests.support import agent_federation
 from tests.support.agent_federation import Federation
 from tests.support.members import KEYS, USER_POD
@@ -88,6 +88,10 @@ async def test_the_source_evicts_the_started_members_and_says_why(monkeypatch):
         if request.subresource == "eviction":
             raise Busy("the budget is used up", code=429)
 
+    async def switch(off_since):
+        metadata = {"annotations": {KEYS.switched_off_annotation: off_since}}
+        await world.source.patch(NAMESPACES, "kube-system", {"metadata": metadata})
+
     def shows(words):
         events = world.source.objects(EVENTS)
         pods = {each["involvedObject"]["name"] for each in events if words in each["message"]}
@@ -100,7 +104,11 @@ async def test_the_source_evicts_the_started_members_and_says_why(monkeypatch):
         assert shows("`kubectl -n default get pdb`")
         assert count_running(world.target) == 2
 
+        await switch("now")
         world.source.before = None
+        await asyncio.sleep(5)
+        assert count_running(world.target) == 2
+        await switch(None)
 
         await eventually(lambda: shows("evicted, because pod last of its gang cannot start"))
         await eventually(lambda: not world.target.objects(PODS))

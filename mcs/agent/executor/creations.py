@@ -201,6 +201,8 @@ class DelegateCreator:
         """
         if placement.runs_locally:
             return await self._start_local_pod(placement)
+        if self._context.switch.is_off:
+            return self._reject(placement, rejections.reject_while_switched_off(placement))
         namespace = await self._check_namespace(placement)
         if isinstance(namespace, DelegateRejected):
             return self._reject(placement, namespace)

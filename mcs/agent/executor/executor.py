@@ -107,6 +107,9 @@ class PlacementExecutor:
         # Deletions that the API server has accepted but the watch has not reported yet.
         self._deleted: dict[str, DeleteDelegatePod] = {}
         self._retention = EndedPlacementPruner(context)
+        self._switch = context.switch
+        context.switch.subscribe(self._requeue_pending_creations)
+        context.switch.may_create_delegates = self._may_create_delegates
         context.placements.subscribe(self._on_event)
         context.pods.add_event_handler(self._on_pod)
 
@@ -144,7 +147,7 @@ class PlacementExecutor:
 
         This applies only to placements whose delegate was never seen. A placement that is still
         wanted needs no such assumption, because creating its delegate again resolves the
-        uncertainty.
+        uncertainty, unless mcs is switched off.
         """
         for placement in self._placements.ledger.placements.values():
             unseen = (
@@ -152,8 +155,26 @@ class PlacementExecutor:
                 and not placement.is_revoked
                 and placement.id not in self._pods.delegates
             )
-            if unseen and placement.decided and not placement.should_delegate_run:
+            is_refused = self._switch.is_off and not placement.runs_locally
+            if unseen and placement.decided and (is_refused or not placement.should_delegate_run):
                 self._requests.assume_request_in_flight(placement.id)
+
+    def _list_pending_creations(self) -> list[str]:
+        """Return the ids of the placements whose delegate is neither created nor given up."""
+        return [
+            id
+            for id, placement in self._placements.ledger.placements.items()
+            if placement.stage is PlacementStage.DECIDED
+            and not (placement.runs_locally or id in self._reported)
+            and self._requests.get_state(id) is not DelegateCreationState.MADE
+        ]
+
+    def _may_create_delegates(self) -> bool:
+        return not self.ready.is_set() or bool(self._list_pending_creations())
+
+    def _requeue_pending_creations(self) -> None:
+        for id in self._list_pending_creations():
+            self._queue.add(id)
 
     def _on_event(
         self, _stored: StoredMessage, _event: Decision | Observation, placement: Placement | None

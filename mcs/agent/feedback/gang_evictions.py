@@ -60,6 +60,8 @@ class GangEvictor:
         placement = self._ledger.placements.get(id)
         if placement is None or not placement.is_due_for_eviction:
             return None
+        if self._context.switch.is_off:
+            return RETRY_S
         pod = PodKey(placement.namespace, placement.name)
         try:
             await evict_pod(self._context.cluster, pod, placement.uid)

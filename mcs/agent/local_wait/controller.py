@@ -47,7 +47,7 @@ from mcs.lifecycle.proxy_reconciler import FinishProxy, ProxyView
 from mcs.lifecycle.proxy_status import build_terminal_phase_patch
 from mcs.names import format_virtual_node_name
 from mcs.ports import StoredMessage
-from mcs.projections.placement import Placement
+from mcs.projections.placement import Placement, PlacementStage
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.log_fields import LogFields, get_proxy_log_fields
 from mcs.runtime.pod_writes import get_pod_key, patch_pod, require_version
@@ -106,6 +106,7 @@ class LocalWaitController:
         self._records: dict[str, _WaitRecord] = {}
         self._scheduler = SchedulerActivityMonitor(context.log, self._clock, self._queue.add)
         context.pods.add_event_handler(self._on_pod)
+        context.switch.subscribe(self._on_switch)
         feedback.subscribe(self._on_event)
         feedback.subscribe_to_deferrals(self._requeue_if_unbound)
 
@@ -121,6 +122,9 @@ class LocalWaitController:
         """Return whether the source cannot run a pod, so that a target may create its delegate."""
         uid = pod.metadata.uid
         if get_phase(pod).ended:
+            return False
+        # The scheduler may have placed the pod before it read the report of the switch.
+        if self._context.switch.is_off and placement.stage is PlacementStage.DECIDED:
             return False
         state, record = get_pod_state(pod, self._keys), self._records.get(uid)
         if state is PodState.GATED and record is not None and record.trusts_gate:
@@ -147,6 +151,10 @@ class LocalWaitController:
     ) -> None:
         if placement is not None:
             self._requeue_if_unbound(placement.uid)
+
+    def _on_switch(self) -> None:
+        for uid in self._records:
+            self._queue.add(uid)
 
     def _requeue_if_unbound(self, uid: str) -> None:
         pod = self._pods.proxies.get(uid)
@@ -233,6 +241,7 @@ class LocalWaitController:
             log=log,
             source=context.name,
             idle_s=now_s - record.idle_since_s,
+            is_off=context.switch.is_off,
             trusts_gate=record.trusts_gate,
             has_scheduler=self._scheduler.is_active,
             readmitted_s=now_s - record.readmitted_at_s,
@@ -244,10 +253,11 @@ class LocalWaitController:
         age_s = measure_age_s(pod.metadata.creation_timestamp, self._clock.now())
         grow_after_s = context.cluster_status.grow_after_s
         is_gated = get_pod_state(pod, self._keys) is PodState.GATED
+        is_new = is_gated and not (view.idle_s or log.latest or view.is_off)
         return msgspec.structs.replace(
             view,
             # A new gated pod is the common case. Its spec is parsed only if the pod has to wait.
-            may_stay=(is_gated and not view.idle_s and not log.latest) or self._may_stay(pod),
+            may_stay=is_new or self._may_stay(pod),
             age_s=age_s,
             scale_up_in_s=grow_after_s - age_s if grow_after_s else -math.inf,
             falls_back=context.settings.falls_back,

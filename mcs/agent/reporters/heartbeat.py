@@ -26,9 +26,16 @@ async def publish_heartbeats(context: AgentContext, *, kubernetes: str) -> None:
     """
     clock, every_s = context.clock, context.settings.heartbeat_s
 
+    def report_switch() -> None:
+        if context.observer.complete.is_set():
+            context.publisher.offer(subjects.CLUSTER, _build_heartbeat(context, kubernetes))
+        else:
+            context.observer.before_complete = publish
+
     async def publish() -> None:
         await context.publisher.publish(subjects.CLUSTER, _build_heartbeat(context, kubernetes))
 
+    context.switch.subscribe(report_switch)
     if context.settings.relay:
         # The scheduler places waiting pods here as soon as the resync is complete. Unless it knows
         # about the relay by then, those pods lose the single Services that their source has opened.
@@ -63,6 +70,7 @@ def _build_heartbeat(context: AgentContext, kubernetes: str) -> ClusterHeartbeat
         pods=summary.pods,
         relay=context.settings.relay,
         reservable_percent=context.settings.reservable_percent,
+        switched_off=context.switch.is_off,
         resyncs=dict(context.observer.resyncs),
         # This is the newest decision that the agent has read.
         decision=max(positions, key=lambda last: last.sequence),

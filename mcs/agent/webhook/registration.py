@@ -12,6 +12,7 @@ import uuid
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from mcs.admission.bypass import add_bypass, is_bypassed, remove_bypass
 from mcs.admission.registration import (
     AKS_OPT_OUT_ANNOTATION,
     SECRET_PATHS_ANNOTATION,
@@ -161,7 +162,7 @@ class WebhookRegistration:
         current = await self._read()
         tokens = await self._choose_tokens(current)
         desired = self._build_desired(ca_bundle, tokens, self._home)
-        if not self._writes and build_drift_patch(desired, current):
+        if not self._writes and self._build_patch(desired, current):
             # The webhook configuration has two valid variants: while no agent responds, elected
             # pods are either admitted or denied. This process only verifies the configuration and
             # does not choose the variant. The first variant did not match, so compare with the
@@ -176,12 +177,18 @@ class WebhookRegistration:
         self._registered = True
 
     def _build_patch(self, desired: Json, current: Json) -> Json:
-        patch = build_drift_patch(desired, current) or {}
+        patch = build_drift_patch(desired, remove_bypass(current)) or {}
+        if patch and is_bypassed(current):
+            patch = add_bypass(patch)
         # The webhooks also work without the AKS annotation. An agent that only reads the
         # configuration therefore does not wait for that annotation.
         annotations = get_dict(get_dict(current, "metadata"), "annotations")
         if self._writes and AKS_OPT_OUT_ANNOTATION not in annotations:
             patch["metadata"] = desired["metadata"]
+        if patch:
+            # The precondition keeps a repair from undoing a concurrent `mcs cluster off` or `on`.
+            version = get_dict(current, "metadata").get("resourceVersion")
+            patch["metadata"] = {**get_dict(patch, "metadata"), "resourceVersion": version}
         return patch
 
     def _build_desired(self, ca_bundle: bytes, tokens: _PathTokens, home: str) -> Json:
@@ -240,7 +247,7 @@ class WebhookRegistration:
             await self._cluster.create(WEBHOOKS, desired)
         # Another replica created the configuration first.
         except AlreadyExists:
-            if patch := build_drift_patch(desired, await self._cluster.read(WEBHOOKS, WEBHOOK)):
+            if patch := self._build_patch(desired, await self._cluster.read(WEBHOOKS, WEBHOOK)):
                 await self._repair(patch)
         except Forbidden as error:
             raise _make_error(f"missing and cannot be created: {error.message}") from error

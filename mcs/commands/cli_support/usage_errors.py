@@ -21,6 +21,8 @@ _COMMAND_HINTS: Final = {
     ("clusters", "cluster-info"): "to list clusters, use `mcs get clusters`",
     ("cordon", "drain"): "to stop placing pods in a cluster, use `mcs cluster cordon NAME`",
     ("uncordon",): "to resume placing pods in a cluster, use `mcs cluster uncordon NAME`",
+    ("off", "disable", "pause", "stop"): "to switch mcs off, use `mcs cluster off CONTEXT`",
+    ("on", "enable", "resume"): "to switch mcs on again, use `mcs cluster on CONTEXT`",
     ("dashboard",): "to open the web UI, use `mcs ui`",
     ("upgrade",): "to upgrade an installation, run `mcs install` again",
     ("apply", "create", "run"): "create pods with kubectl, or try them with `mcs ask -f FILE`",

@@ -1,4 +1,4 @@
-"""Keeps new pods out of the clusters that are unavailable or cordoned."""
+"""Keeps new pods out of the clusters that are unavailable, cordoned or switched off."""
 
 from __future__ import annotations
 
@@ -16,13 +16,17 @@ class ClusterStatusConstraint(Constraint):
 
     def find_exclusion(self, pods: EquivalenceClass, target: ClusterMember) -> Excluded | None:
         """Exclude a target because of its status, or because its virtual node is cordoned."""
-        cordons = self.state.membership.members[pods.key.source].cordons
+        source = self.state.membership.members[pods.key.source]
+        for member in (source, target):
+            if member.heartbeat.switched_off:
+                # Older agents could not decode a new reason, so the detail marks this case.
+                return Excluded(reason=Exclusion.AGENT_STOPPED, detail=member.name)
         for is_excluded, reason in (
             (target.lost, Exclusion.CLUSTER_LOST),
             (target.left, Exclusion.AGENT_STOPPED),
             (target.cordoned, Exclusion.CLUSTER_CORDONED),
             (not target.is_capacity_known, Exclusion.CAPACITY_UNKNOWN),
-            (cordons.get(target.name), Exclusion.VIRTUAL_NODE_CORDONED),
+            (source.cordons.get(target.name), Exclusion.VIRTUAL_NODE_CORDONED),
         ):
             if is_excluded:
                 return Excluded(reason=reason)

@@ -19,7 +19,7 @@ def _count_object_changes(fleet: FleetView, namespace: str) -> int:
 
 _get_status: Final = attrgetter(
     *("name", "lost", "left", "removed", "removing", "cordoned", "is_capacity_known"),
-    *("heartbeat.relay", "heartbeat.reservable_percent"),
+    *("heartbeat.relay", "heartbeat.reservable_percent", "heartbeat.switched_off"),
 )
 
 

@@ -76,7 +76,9 @@ class GroupLifecycle:
         for key in sorted(troubled | due):
             group = GroupView(state, key)
             events: list[Decision] = []
-            if key in troubled and classify_group(group) not in EVICTING_STATES:
+            if _runs_while_switched_off(group):
+                events += cancel_evictions(group.active)
+            elif key in troubled and classify_group(group) not in EVICTING_STATES:
                 events += end_failed_start(state, self._evaluator, group.members)
             if key in due and not events and not any(each.uid in placed for each in group.waiting):
                 events += self._review(group)
@@ -105,7 +107,7 @@ class GroupLifecycle:
 
     def _find_next_state(self, group: GroupView) -> GroupRecovery | None:
         record, current = group.record, classify_group(group)
-        if not self._state.policy.restart_after_s:
+        if not self._state.policy.restart_after_s or _runs_while_switched_off(group):
             return None
         if record is not None and current is RESTARTING:
             return self._continue_restart(group, record)
@@ -242,6 +244,13 @@ def _awaits_node(group: GroupView, since_ms: int) -> bool:
     limits_s = [get_scale_up_timeout_s(group.state, each) for each in group.stuck]
     limits_s += [NODE_PROVISION_TIMEOUT_S for each in group.waiting if each.awaits_node]
     return group.state.elapsed_ms - since_ms < max(limits_s, default=0) * 1000
+
+
+def _runs_while_switched_off(group: GroupView) -> bool:
+    """Return whether mcs is switched off in the source or the target of a running member."""
+    members = group.state.membership.members
+    names = {name for e in group.active if e.is_immovable for name in (e.source, e.target)}
+    return any(members[name].heartbeat.switched_off for name in names & members.keys())
 
 
 def _is_reporting(state: State, cluster: str) -> bool:

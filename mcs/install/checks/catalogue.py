@@ -10,6 +10,7 @@ from mcs.install.checks.check import HealthCheckDefinition
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.federation import FEDERATION_CHECKS
 from mcs.install.checks.nats import NATS_CHECKS
+from mcs.install.checks.off_switch import SWITCH_CHECK
 from mcs.install.checks.placement import PLACEMENT_CHECKS
 from mcs.install.checks.platforms import PLATFORM_CHECKS
 from mcs.install.checks.relay_access import DELEGATE_ACCESS_CHECK, RELAY_ACCESS_CHECK
@@ -19,6 +20,7 @@ from mcs.install.checks.webhook import WEBHOOK_CHECKS
 CLUSTER_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
     *API_SERVER_CHECKS,
     *AGENT_CHECKS,
+    SWITCH_CHECK,
     *WEBHOOK_CHECKS,
     *PLACEMENT_CHECKS,
     RELAY_ACCESS_CHECK,

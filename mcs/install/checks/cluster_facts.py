@@ -161,6 +161,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
     workloads: tuple[InstalledDeployment, ...] = ()
     lease_age_s: float | None = None
     webhook: WebhookFacts | None = None
+    is_switched_off: bool = False
     election_problem: str = ""
     virtual_nodes: Mapping[str, VirtualNodeFacts] = {}
     labels: Mapping[str, Mapping[str, str]] = {}

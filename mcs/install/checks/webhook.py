@@ -114,6 +114,7 @@ _NEEDS_WORKING_WEBHOOK: Final = (
     "webhook-authority",
     "webhook-certificate",
     "webhook-service",
+    "switched-on",
 )
 WEBHOOK_CHECKS: Final[tuple[HealthCheckDefinition[ClusterFacts], ...]] = (
     HealthCheckDefinition(

@@ -19,6 +19,7 @@ from mcs.query.listings.node_capacity import (
     read_common_labels,
 )
 
+SWITCHED_OFF: Final = "switched off until `mcs cluster on CONTEXT`"
 REMOVED_STATES: Final = ("removed",)
 _OK_STATES: Final = ("ok",)
 # A cluster's row omits labels with these prefixes. They are set automatically on every node, so
@@ -139,6 +140,8 @@ def describe_cluster_states(state: State, member: ClusterMember) -> tuple[str, .
         words.append("lost")
     if member.left:
         words.append("left")
+    if member.heartbeat.switched_off:
+        words.append(SWITCHED_OFF)
     if member.cordoned:
         words.append("cordoned")
     cordons = sorted(name for name, cordoned in member.cordons.items() if cordoned)
@@ -179,4 +182,5 @@ def _get_status(member: ClusterMember) -> ClusterStatus:
         return ClusterStatus.LOST
     if member.left or not member.is_capacity_known:
         return ClusterStatus.NOT_READY
-    return ClusterStatus.CORDONED if member.cordoned else ClusterStatus.READY
+    is_closed = member.cordoned or member.heartbeat.switched_off
+    return ClusterStatus.CORDONED if is_closed else ClusterStatus.READY

@@ -186,6 +186,7 @@ def read_available_nodes(state: State, cluster: str) -> ClusterNodes:
     """Return the nodes of a cluster, without free capacity if mcs places no pods in the cluster."""
     nodes, member = read_cluster_nodes(state, cluster), state.membership.members[cluster]
     is_closed = member.lost or member.left or member.cordoned or member.removing
+    is_closed = is_closed or member.heartbeat.switched_off
     return nodes.without_free_capacity() if is_closed else nodes
 
 

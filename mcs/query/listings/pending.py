@@ -167,6 +167,8 @@ def _find_obstacle(verdict: Verdict) -> _Obstacle:
             return _Obstacle(_Relevance.BUSY, f"no node has enough free {resource}")
         case GroupTooLarge():
             return _Obstacle(_Relevance.BUSY, "not enough free capacity for the whole gang")
+        case Excluded(is_switched_off=True, detail=cluster):
+            return _Obstacle(_Relevance.UNAVAILABLE, f"mcs is switched off in {cluster}")
         case Excluded(reason=reason, detail=detail):
             return _classify_exclusion(reason, detail)
         case _:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import Final
 
 from mcs.events.forecasts import Forecast
+from mcs.lifecycle.reason_text import describe_switched_off
 from mcs.planning.forecast import forecast, forecast_if_federation_is_small
 from mcs.projections.run_history import parse_timestamp
 from mcs.projections.state import State
@@ -63,8 +64,10 @@ def answer_in_namespace(
     if not rows:
         visible = select(list_pods(state, PodFilter(source=source, namespace=reference.namespace)))
         if reference.kind:
-            raise NotInLog(describe_missing_workload(state, reference, source, visible, since_s))
-        raise NotInLog(_describe_missing_pod(reference, visible))
+            problem = describe_missing_workload(state, reference, source, visible, since_s)
+        else:
+            problem = _describe_missing_pod(reference, visible)
+        raise NotInLog(problem + format_switched_off_note(state, source))
 
     def explain(uids: Sequence[str]) -> list[PodAnswer]:
         forecaster = forecast_if_federation_is_small if with_forecast else None
@@ -146,6 +149,17 @@ def suggest_workload(name: str, visible: Sequence[PodRow]) -> str:
         if row.workload.rpartition("/")[2] == name:
             return f", but a workload has that name: use {_format_as_argument(row.workload)}"
     return ""
+
+
+def format_switched_off_note(state: State, source: str) -> str:
+    """Return a line that explains why new pods are missing if mcs is switched off, or else ""."""
+    names = [
+        name
+        for name, member in sorted(state.membership.members.items())
+        if member.heartbeat.switched_off and not member.removed and source in {"", name}
+    ]
+    note = f"\nNew pods are not elected, because {describe_switched_off(', '.join(names))}"
+    return note if names else ""
 
 
 def _describe_missing_pod(reference: PodOrWorkload, visible: Sequence[PodRow]) -> str:

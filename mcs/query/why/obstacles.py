@@ -136,7 +136,11 @@ class PendingPodDiagnosis:
         if proxy.problem:
             advice = "Correct the pod, and create it again."
             return Obstacle(f"No cluster can run it: {proxy.problem}.", (advice,))
-        reason = get_unreachable_reason(self._state.membership.members.get(proxy.source))
+        source = self._state.membership.members.get(proxy.source)
+        if source is not None and source.heartbeat.switched_off:
+            summary = f"mcs is switched off in its source cluster {proxy.source}."
+            return Obstacle(summary, ("Ask an administrator to run `mcs cluster on CONTEXT`.",))
+        reason = get_unreachable_reason(source)
         if reason:
             summary = f"mcs cannot reach its source cluster {proxy.source} ({reason})."
             return Obstacle(summary, (RUN_CHECK,))

@@ -141,7 +141,7 @@ def _shorten_deferral(line: LogLine) -> LogLine:
         # The resource is left out, because an older scheduler did not record the decisive one.
         reason = "fits" if isinstance(verdict, Fits) else "no room"
         if isinstance(verdict, Excluded):
-            reason = format_reason(verdict.reason)
+            reason = "switched off" if verdict.is_switched_off else format_reason(verdict.reason)
         clusters.setdefault(reason, []).append(name)
     reasons = [
         build_text(f"{reason} ({names[0] if len(names) == 1 else f'{len(names)} clusters'})")

@@ -3,6 +3,7 @@ import json
 
 import pytest
 
+from mcs.admission.bypass import add_bypass
 from mcs.admission.registration import (
     SECRET_PATHS_ANNOTATION,
     WEBHOOK,
@@ -337,3 +338,14 @@ async def test_queries_get_a_new_secret_after_their_webhook_was_made_mandatory()
     assert not await registration(at, writes=False).is_registered(f"/queries/{leaked}")
     await registration(at).ensure_webhook(b"PEM")
     assert leaked not in json.dumps(await registered(at))
+
+
+async def test_a_repair_keeps_the_webhooks_switched_off():
+    at = cluster()
+    await registration(at, home="c1").ensure_webhook(b"PEM")
+    await at.patch(WEBHOOKS, WEBHOOK, add_bypass(await registered(at)))
+
+    await registration(at, home="c1").ensure_webhook(b"NEW")
+    await registration(at, home="c1", writes=False).ensure_webhook(b"NEW")
+
+    assert await registered(at) == add_bypass(await registered(at))

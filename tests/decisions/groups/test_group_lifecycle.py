@@ -11,7 +11,7 @@ from mcs.events.decisions import (
     PodDeferred,
 )
 from mcs.events.groups import GroupObstacle, GroupState
-from mcs.events.observations import DelegateGone, End, Phase, VirtualNodeObserved
+from mcs.events.observations import ClusterHeartbeat, DelegateGone, End, Phase, VirtualNodeObserved
 from mcs.lifecycle.reason_text import format_deferral
 from tests.decisions.gang_world import GangWorld, all_in
 from tests.log_builder import deleted, node, pod
@@ -337,3 +337,18 @@ def test_a_member_that_finishes_before_the_others_start_does_not_withdraw_them()
     world.create("a0", **JOB, ended=True)
 
     assert not any(isinstance(event, PlacementWithdrawn) for event in world.settle())
+
+
+@pytest.mark.parametrize("cluster", ["c1", "c2"])
+def test_evictions_are_cancelled_while_mcs_is_switched_off(cluster):
+    world = lose_node(JOB, lost_after_s=1000)
+    assert wait_for_evictions(world, 61) == ["a0", "a1", "a2"]
+    membership = world.state.membership
+
+    membership.record_heartbeat(cluster, ClusterHeartbeat(switched_off=True))
+    assert wait_for_evictions(world, 5) == []
+    assert wait_for_evictions(world, 100) == []
+
+    world.state.membership.record_heartbeat(cluster, ClusterHeartbeat())
+    wait_for_evictions(world, 5)
+    assert wait_for_evictions(world, 61) == ["a0", "a1", "a2"]

@@ -56,3 +56,10 @@ def test_the_timeout_parameter_in_a_webhook_url_does_not_suggest_a_firewall():
     error = 'Post "https://agent/mutate?timeout=10s": x509: certificate has expired'
 
     assert "firewall" not in problems(joined(), election_problem=error)["election"].remedy
+
+
+def test_a_cluster_that_is_switched_off_is_not_reported_as_a_broken_webhook():
+    found = problems(joined(), is_switched_off=True, election_problem="not a proxy")
+
+    assert list(found) == ["switched-on"]
+    assert found["switched-on"].remedy == "mcs cluster on kind-c1"

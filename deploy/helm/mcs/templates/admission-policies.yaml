@@ -597,7 +597,7 @@ spec:
   - expression: 'false'
     message: the node selector, affinity or topology spread of this pod uses a cluster label, so only
       mcs can place the pod, but the mcs webhook did not admit it. Create the pod again when the mcs agent
-      of this cluster is running
+      of this cluster is running and mcs is switched on
     reason: Forbidden
   paramKind:
     apiVersion: v1
@@ -665,7 +665,7 @@ spec:
       !(object.spec.?restartPolicy.orValue('') in ['Never', 'OnFailure'])
     message: this pod is elected by its namespace, and has a cluster name, a pod group or a rule about
       cluster labels, so only mcs can place the pod. However, the mcs webhook did not admit it. Create
-      the pod again when the mcs agent of this cluster is running
+      the pod again when the mcs agent of this cluster is running and mcs is switched on
     reason: Forbidden
   paramKind:
     apiVersion: v1

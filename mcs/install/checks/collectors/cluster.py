@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
+from mcs.admission.bypass import is_bypassed, remove_bypass
 from mcs.admission.registration import find_fallback_cluster
 from mcs.deployment.manifests import (
     RELAY_VARIABLE,
@@ -27,6 +28,7 @@ from mcs.install.checks.collectors.platforms import collect_platform_facts
 from mcs.install.checks.collectors.preflight import fetch_caller_identity
 from mcs.install.checks.collectors.relay_access import find_missing_relay_policies
 from mcs.install.checks.collectors.virtual_nodes import read_unissued_requests, read_virtual_nodes
+from mcs.install.checks.off_switch import read_switch
 from mcs.install.checks.platform_facts import PlatformFacts
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, Kind, MetadataOnlyObject
@@ -163,6 +165,9 @@ async def _read_admission(
     }
     enabled = [name for name in labels if labels[name].get(NAMESPACE_LABEL) == NAMESPACE_ENABLED]
     fields: dict[str, Any] = {"labels": labels}
+    keys = Keys(known.domain or DEFAULT_DOMAIN)
+    off_since = await read_switch(cluster, known.namespace, keys)
+    fields["is_switched_off"] = bool(off_since) or is_bypassed(registered or {})
     fields["refusals"] = await admission.find_pod_rejections(cluster, enabled)
     if known.is_source:
         fields["lent_account_bindings"] = await find_far_reaching_lent_accounts(cluster, labels)
@@ -171,11 +176,10 @@ async def _read_admission(
         fields["missing_relay_policies"] = missing
     if registered is not None:
         fields["webhook"] = await admission.read_webhook_facts(
-            cluster, registered, wanted, known.namespace, days_left
+            cluster, remove_bypass(registered), wanted, known.namespace, days_left
         )
     accepting = sorted({*enabled} - {*fields["refusals"]})
     if accepting and known.is_source:
-        keys = Keys(known.domain or DEFAULT_DOMAIN)
         fields["election_problem"] = await admission.find_elected_pod_admission_problem(
             cluster, accepting[0], keys
         )
