@@ -59,7 +59,7 @@ def generate_groups_plan(seed: int, random: Random) -> Plan:
         score=random.choice(("auto", "binpack", "prefer-home")),
         reserve_after_s=random.choice((0, 0, 0, 5)),
         # The agents' own time limits cannot be shortened, so a few runs keep the default time.
-        restart_after_s=60 if random.random() < 0.03 else 4,
+        restart_after_s=45 if random.random() < 0.03 else 4,
     )
 
 

@@ -656,7 +656,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     reserve_after_s: int = 0
     full_fleet: bool = False
     schema: int = 0
-    restart_after_s: int = 60
+    restart_after_s: int = 45
 
     @property
     def extra_namespaces(self) -> list[str]:

@@ -16,9 +16,13 @@ from collections import Counter
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from mcs.events.observations import OperatorAction
 from mcs.kubernetes.kinds import EVENTS
+from mcs.testing.api_server import Json
 from simulator.checkers import Violation
+from simulator.clusters import NAMESPACE
 from simulator.groups.controllers import CONTROLLERS, Controller, JobController
 from simulator.groups.disruptions import Disruptor, send_request
 from simulator.groups.evictions import EvictionChecker
@@ -35,7 +39,10 @@ QUIET_S: Final = 5
 PATIENCE_S: Final = 3
 """Time for which a pod must name a command before its owner runs the command."""
 
-_COMMAND: Final = re.compile(r"(?<=run `)kubectl [^`]*")
+EVICTION_RETRY_S: Final = 10
+"""Time within which an agent repeats a denied eviction."""
+
+_COMMAND: Final = re.compile(r"run `(kubectl [^`]*)`")
 
 
 class GroupOwners:
@@ -48,6 +55,9 @@ class GroupOwners:
         # These count the seconds for which each workload has been stuck, and has named a command.
         self._stuck_s: Counter[str] = Counter()
         self._advised_s: Counter[str] = Counter()
+        # This holds the message of the last Event about each workload's group.
+        self._events: dict[str, str] = {}
+        world.checkers.history.write_listeners.append(self._record_event)
 
     async def perform(self, item: GroupWorkload | UpdateGroup | DisruptGroup) -> None:
         """Perform an operation. The controller of a new workload runs until it is cancelled."""
@@ -96,11 +106,11 @@ class GroupOwners:
         self._stuck_s[name] += 1
         if self._stuck_s[name] > RECOVERY_S + 4 * self._world.plan.restart_after_s:
             raise self._build_violation(group, f"does not run whole, although {cluster} has room")
-        command = _COMMAND.search(";".join(_list_messages(group)))
+        command = _COMMAND.search(";".join(self._list_messages(group)))
         self._advised_s[name] = self._advised_s[name] + 1 if command else 0
         if command and self._advised_s[name] > PATIENCE_S:
             self._advised_s[name] = 0
-            await self._run_command(group, command[0])
+            await self._run_command(group, command[1])
         return ""
 
     def _release_lost_pods(self, group: Controller) -> None:
@@ -119,10 +129,36 @@ class GroupOwners:
             raise self._build_violation(group, "names a command, although mcs could restart it")
         self._world.mechanisms.reached.add(f"a person had to act because {obstacle}")
         self._world.note("", f"the owner runs {command}")
-        if isinstance(group, JobController) and f"/{group.spec.name} " in command:
+        self._events.pop(group.spec.name, None)
+        if "get pdb" in str(self._list_messages(group)) and self._world.plan.seed % 2:
+            # The message offers two remedies, and half of the runs use each of them.
+            group.spec = replace(group.spec, budget=None)
+            self._advised_s[group.spec.name] = -EVICTION_RETRY_S
+        elif isinstance(group, JobController) and f"/{group.spec.name} --type=merge" in command:
             await send_request(group.suspend_and_resume)
-        named = [e for word in command.split() for e in group.active if e.pod.name == word]
-        await send_request(partial(group.delete, named))
+        else:
+            named = [each for each in group.active if each.pod.name in command.split()]
+            if isinstance(group, JobController) and group.count_retries() < len(named):
+                raise self._build_violation(group, "names a command that makes it fail")
+            await send_request(partial(group.delete, named))
+
+    def _record_event(self, _cluster: str, resource: str, event: Json) -> None:
+        if resource == EVENTS.path() and event["reason"].startswith("Group"):
+            for name, group in self._groups.items():
+                if any(each.pod.uid == event["involvedObject"]["uid"] for each in group.active):
+                    self._events[name] = event["message"]
+
+    def _list_messages(self, group: Controller) -> list[str]:
+        """List the messages that `kubectl describe` shows for a workload's pods."""
+        statuses = (each.pod.manifest["status"] for each in group.active)
+        conditions = (each for status in statuses for each in status.get("conditions") or ())
+        messages = [each.get("message") for each in conditions]
+        # An Event cannot be taken back, so it counts only while `mcs why` confirms the obstacle.
+        transitions, spec = self._world.checkers.journal.checker.groups.transitions, group.spec
+        name = spec.name if spec.size else f"{spec.kind}/{spec.name}"
+        if any(e.obstacle for e in transitions.list_recoveries((spec.cluster, NAMESPACE, name))):
+            messages.append(self._events.get(spec.name))
+        return list(filter(None, messages))
 
     def _find_obstacle(self, group: Controller) -> str:
         """Return the true reason why mcs must not restart a workload by itself, or ""."""
@@ -138,19 +174,8 @@ class GroupOwners:
 
     def _build_violation(self, group: Controller, problem: str) -> Violation:
         running = [f"{each.pod.name} in {name}" for each, name in self._truth.list_running(group)]
-        details = f"running: {running}, messages: {sorted(set(_list_messages(group)))}"
+        details = f"running: {running}, messages: {sorted(set(self._list_messages(group)))}"
         text = f"{group.spec.kind} {group.spec.name} {problem} ({details})"
         return Violation("I16", text, self._world.clock.monotonic())
 
 
-def _list_messages(group: Controller) -> list[str]:
-    """List the messages in the conditions and in the latest group Event of a workload's pods."""
-    statuses = (each.pod.manifest["status"] for each in group.active)
-    conditions = (each for status in statuses for each in status.get("conditions") or ())
-    pending = {each.pod.uid for each in group.active if each.pod.phase == "Pending"}
-    events = [
-        each
-        for each in group.api.objects(EVENTS)
-        if each["reason"].startswith("Group") and each["involvedObject"]["uid"] in pending
-    ]
-    return [each["message"] for each in (*conditions, *events[-1:]) if each.get("message")]
