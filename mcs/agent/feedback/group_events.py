@@ -1,6 +1,7 @@
 """Shows the state of a group in an Event on a member that is placed, but cannot start.
 
-Such a member has no deferral. If it is local, mcs does not write its conditions either.
+Such a member has no deferral. If it is local, mcs does not write its conditions either. If a budget
+stops a move, all members run, so the Event goes to a member whose eviction is denied.
 """
 
 from __future__ import annotations
@@ -58,7 +59,7 @@ class GroupStateReporter:
         if event is None or event.recovery is None:
             return None
         placement = self._ledger.get_live_placement(event.uid)
-        if placement is not None and not placement.started:
+        if placement is not None and (event.recovery.obstacle or not placement.started):
             message = f"its group {format_recovery(event.recovery, event.namespace, event.name)}"
             reason = f"Group{event.recovery.state.capitalize()}"
             # The sequence gives a state that returns a new Event, so the newest Event is current.

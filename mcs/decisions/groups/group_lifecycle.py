@@ -274,7 +274,9 @@ def _build_degraded(group: GroupView) -> GroupRecovery:
 
 
 def _build_change(group: GroupView, recovery: GroupRecovery | None) -> GroupChanged:
-    pod = group.waiting[0] if group.waiting else group.stuck[0] if group.stuck else group.record
+    denied = [each for each in group.leaving if each.is_due_for_eviction]
+    pods = group.waiting or group.stuck or denied
+    pod = pods[0] if pods else group.record
     assert pod is not None, "a group without a record changes only if a member cannot start"
     source, namespace, name, run = group.key
     return GroupChanged(
