@@ -197,12 +197,18 @@ class JobController(Controller):
     """The controller of an Indexed Job, which counts a deleted pod as a failure."""
 
     _reported: int | None = None
-    _suspended: frozenset[str] = frozenset()
+    _is_suspended = False
+    _uncounted: frozenset[str] = frozenset()
 
     async def suspend_and_resume(self) -> None:
-        """Delete all active pods without counting them as failures."""
-        self._suspended |= {each.pod.uid for each in self.active}
-        await self.delete(self.active)
+        """Delete all active pods without counting them as failures, and then replace them."""
+        self._is_suspended = True
+        self._uncounted |= {each.pod.uid for each in self.active}
+        try:
+            await self.delete(self.active)
+        finally:
+            self._is_suspended = False
+            self.changed.set()
 
     def list_ordinals(self) -> list[int]:
         """List the indexes that have not succeeded."""
@@ -214,8 +220,8 @@ class JobController(Controller):
         return self.spec.backoff_limit - self._count_failures()
 
     def _count_failures(self) -> int:
-        ended = (each.pod for each in self.members if not each.is_active)
-        return sum(pod.phase != "Succeeded" and pod.uid not in self._suspended for pod in ended)
+        counted = (each for each in self.members if each.pod.uid not in self._uncounted)
+        return sum(not each.is_active and each.pod.phase != "Succeeded" for each in counted)
 
     async def _reconcile(self) -> None:
         name, count = self.spec.name, self.spec.replicas
@@ -233,7 +239,8 @@ class JobController(Controller):
             self.is_stopped = True
             self.changed.set()
         await self.delete([e for e in self.active if e.ordinal not in self.list_ordinals()])
-        await super()._reconcile()
+        if not self._is_suspended:
+            await super()._reconcile()
 
 
 class StatefulSetController(Controller):

@@ -109,9 +109,11 @@ class Disruptor:
         end_s, patch = clock.monotonic() + for_s, partial(cluster.api.patch, NODES)
         for node in nodes:
             await send_request(partial(patch, node, {"spec": {"unschedulable": True}}))
+        # Like `kubectl drain`, list the pods only once.
+        pods = [pod for node in nodes for pod in history.list_pods_on_node(cluster.name, node)]
         while clock.monotonic() < end_s and not self.phase.over.is_set():
-            for node in nodes if drains else ():
-                for pod in history.list_pods_on_node(cluster.name, node):
+            for pod in pods if drains else ():
+                if not pod.gone:
                     await self._evict(pod)
             await self.phase.wait(_RETRY_S)
         for node in nodes if not self.phase.over.is_set() else ():

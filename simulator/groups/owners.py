@@ -11,6 +11,7 @@ After the fault phase, most disruptions continue. Each workload must reach one o
 from __future__ import annotations
 
 import asyncio
+import itertools
 import re
 from collections import Counter
 from functools import partial
@@ -80,7 +81,7 @@ class GroupOwners:
         world, quiet_s = self._world, 0
         bursts = (each for each in world.plan.workload if isinstance(each, Burst))
         busy_until_s = max((each.at_s + each.run_s + 1 for each in bursts), default=0)
-        while quiet_s < QUIET_S or world.clock.monotonic() < busy_until_s:
+        while quiet_s < self._get_quiet_s() or world.clock.monotonic() < busy_until_s:
             await asyncio.sleep(1)
             outcomes = [await self._check(group) for group in self._groups.values()]
             quiet_s = quiet_s + 1 if all(outcomes) else 0
@@ -92,6 +93,13 @@ class GroupOwners:
         for group in self._groups.values():
             group.is_stopped = True
             group.changed.set()
+
+    def _get_quiet_s(self) -> int:
+        """Return `QUIET_S`, or more if an agent could still repeat the eviction of a member."""
+        uids = {each.pod.uid for group in self._groups.values() for each in group.active}
+        events = itertools.chain(*self._world.checkers.logged.withdrawn.values())
+        may_evict = any(e.uid in uids and e.gang_failure and e.gang_failure.evicts for e in events)
+        return QUIET_S + EVICTION_RETRY_S * may_evict
 
     async def _check(self, group: Controller) -> str:
         """Describe the permitted outcome that a workload has reached, or return ""."""
@@ -177,5 +185,3 @@ class GroupOwners:
         details = f"running: {running}, messages: {sorted(set(self._list_messages(group)))}"
         text = f"{group.spec.kind} {group.spec.name} {problem} ({details})"
         return Violation("I16", text, self._world.clock.monotonic())
-
-

@@ -7,9 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from mcs.decisions.groups import group_states
 from simulator.campaign import run_block
+from simulator.checkers.group_transitions import describe_transition
 from simulator.plan_generator import (
     FIRST_FULL_FLEET_SEED,
+    FIRST_GROUPS_SEED,
     FIRST_HIDDEN_RULES_SEED,
     FIRST_RESERVATIONS_SEED,
 )
@@ -65,6 +68,26 @@ def test_simulations_with_hundreds_of_full_fleets_violate_no_invariant(offset):
     assert told(block.failures) == []
     assert block.mechanism_counts["a pod waited for a source limit"] > 0
     assert block.mechanism_counts["a pod waited for a topology rule"] > 0
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("offset", range(0, SEEDS, 50))
+def test_simulations_with_hundreds_of_disrupted_groups_violate_no_invariant(offset):
+    begin = FIRST_GROUPS_SEED + offset
+    assert told(run_block(begin, begin + 50).failures) == []
+
+
+@pytest.mark.e2e
+def test_simulations_reach_every_transition_of_a_group():
+    missing = {describe_transition(*row) for row in group_states.TRANSITIONS}
+    for seed in range(FIRST_GROUPS_SEED, FIRST_GROUPS_SEED + 100):
+        block = run_block(seed, seed + 1)
+        assert told(block.failures) == []
+        missing -= block.mechanism_counts.keys()
+        if not missing:
+            break
+
+    assert missing == set()
 
 
 @pytest.mark.e2e

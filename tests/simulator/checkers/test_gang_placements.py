@@ -1,11 +1,13 @@
 """The checker reports gangs that are placed partially or in several clusters (I5)."""
 
 import pytest
+from msgspec.structs import replace
 
 from mcs.events import subjects
-from mcs.events.decisions import ClusterRemoved
-from mcs.events.groups import Group
+from mcs.events.decisions import ClusterRemoved, GroupChanged
+from mcs.events.groups import Group, GroupRecovery, GroupState
 from mcs.events.observations import DelegateRejected, ResyncStarted
+from simulator.checkers.gang_placements import CYCLES_TO_RECOVER
 from tests.log_builder import deleted, node, proxy
 from tests.simulator.checkers.checked_world import CheckedWorld
 from tests.simulator.checkers.placements import placed
@@ -29,6 +31,10 @@ class GangWorld(CheckedWorld):
     def place(self, **targets):
         """Append one cycle that places each given member in the given cluster."""
         self.decide(*[placed(uid, target) for uid, target in targets.items()])
+
+    def change(self, recovery):
+        pod = {"uid": "u2", "source": "c1", "namespace": "default", "name": "u2"}
+        self.decide(GroupChanged(**pod, group="train", recovery=recovery))
 
     def reject(self, uid, target):
         event = DelegateRejected(placement=f"{uid}.1", namespace="default", name="d", reason="r")
@@ -144,3 +150,27 @@ def test_the_largest_size_that_any_member_declares_is_the_size_of_the_gang():
     world.place(u1="c1", u2="c1")
 
     assert "only 0 other members are placed, but the group size is 3" in world.gang_violations()[0]
+
+
+@pytest.mark.parametrize(("state", "found"), [(GroupState.MOVING, 0), (GroupState.RESTARTING, 1)])
+def test_only_a_moving_gang_may_place_a_member_in_its_next_cluster(state, found):
+    world = GangWorld(member("u1"), member("u2"), member("u3"))
+    world.place(u1="c1", u2="c1")
+    world.change(GroupRecovery(state=state, target="c2"))
+    world.place(u3="c2")
+
+    assert len(world.gang_violations()) == found
+
+
+@pytest.mark.parametrize("recovers", [False, True])
+def test_a_gang_must_recover_after_its_source_has_bound_a_withdrawn_member(recovers):
+    world = GangWorld(member("u1"), member("u2"))
+    events = placed("u1", "c1"), placed("u2", "c1")
+    world.decide(*(replace(each, delegate=each.name) for each in events))
+    world.reject("u1", "c1")
+    world.reject("u2", "c1")
+    world.decide(replace(placed("u1", "c1"), placement="u1.2", already_bound=True))
+    for _ in range(CYCLES_TO_RECOVER + 1):
+        world.change(GroupRecovery(state=GroupState.DEGRADED) if recovers else None)
+
+    assert len(world.gang_violations()) == (not recovers)
