@@ -70,7 +70,7 @@ async def run(report: Report, count: int, repeats: int) -> None:
         await run_concurrently(
             partial(_create_pod, client, _HELD.format(each), is_held=True) for each in range(count)
         )
-        await eventually(are_all_listed, timeout_s=120)
+        await eventually(are_all_listed, timeout_s=120, details=federation.format_log_tails)
         await asyncio.sleep(3)
         beside = f"beside {count:,} held pods"
         report.add(f"plain pod {beside}", await measure("plain", repeats), "ms", floor)

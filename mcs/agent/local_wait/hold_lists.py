@@ -41,7 +41,10 @@ MAX_ANNOTATION_BYTES: Final = 240 * 1024
 WRITE_INTERVAL_S: Final = 1.0
 # An empty list stays this long, because network plugins react to each change of a Namespace label.
 KEEP_EMPTY_S: Final = 600.0
-REFUSED_RETRY_S: Final = 60.0
+# A refusal can be temporary, and an outdated list delays pods, so the retry must come soon.
+REFUSED_RETRY_S: Final = 5.0
+# Without a list, a refusal only leaves the Bindings slow.
+REFUSED_CREATION_RETRY_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
 
@@ -151,7 +154,7 @@ class HoldListController:
                 "patch the Namespace. Until then, remove its label %s, if it has that label",
                 *(namespace.name, error, self._keys.hold_list),
             )
-            delay_s = REFUSED_RETRY_S
+            delay_s = REFUSED_RETRY_S if record.stored.stage else REFUSED_CREATION_RETRY_S
         record.next_write_s = self._clock.monotonic() + delay_s
         return delay_s
 

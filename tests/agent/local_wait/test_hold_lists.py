@@ -1,11 +1,12 @@
 """Hold lists keep Bindings cheap, and never let the API server bind a pod that has a delegate."""
 
 import asyncio
+from random import Random
 
 import pytest
 
 from mcs.agent.local_wait import hold_lists
-from mcs.errors import Conflict, Forbidden
+from mcs.errors import Conflict, Forbidden, Unreachable
 from mcs.kubernetes.hold_list import HoldList, parse_hold_list
 from mcs.kubernetes.kinds import NAMESPACES, PODS
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
@@ -174,3 +175,26 @@ async def test_a_disabled_namespace_loses_its_list_and_keeps_its_holds():
 
         assert await world.read_list() == HoldList()
         assert not await world.can_bind(pods[0])
+
+
+@pytest.mark.parametrize("error", [Unreachable("timed out"), Forbidden("not ready", code=403)])
+async def test_a_list_catches_up_after_slow_and_failed_requests_and_expired_watches(error):
+    chance = Random(1)
+
+    async def disturb(request):
+        if request.kind.plural == NAMESPACES.plural:
+            await asyncio.sleep(chance.uniform(0, 2))
+            if request.verb == "patch" and chance.random() < 0.5:
+                raise error
+
+    async with ListingFederation().running() as world:
+        await world.hold(MANY)
+        world.source.before = disturb
+        for batch in range(6):
+            world.source.compact()
+            world.source.end_watches()
+            await world.hold(100, f"batch-{batch}")
+        world.source.before = None
+        await asyncio.sleep(12)
+
+        assert len((await world.read_list()).entries) == MANY + 600
