@@ -105,14 +105,7 @@ def place_group(
     ):
         return GangOutcome(waiting_for=WaitingReasons({}, GroupIncomplete(size=members.size)))
     group_cluster = "" if members.may_span_clusters else _find_group_cluster(state, members, active)
-    planned = "" if active else state.groups.get_planned_cluster(gang, state.elapsed_ms)
-    # The first replacements may also fit in the old cluster, which has no room for the rest.
-    if (
-        planned
-        and (
-            outcome := book_together(evaluator, preemption, waiting[: count or 1], (), planned)
-        ).fits
-    ):
+    if not active and (outcome := book_as_planned(evaluator, preemption, waiting[: count or 1])):
         return outcome
     if count == 0 or (count == 1 and state.features.group_runs):
         return GangOutcome(group_cluster=group_cluster)
@@ -145,6 +138,22 @@ def place_during_restart(
     if record.recovery.obstacle is None or len(active) + len(waiting) < record.size:
         return GangOutcome(fits=False, group_cluster=cluster)
     return book_together(evaluator, preemption, waiting, active, cluster)
+
+
+def book_as_planned(
+    evaluator: Evaluator, preemption: PreemptionPlanner, uids: Sequence[str]
+) -> GangOutcome | None:
+    """Book the first replacements of a restarted group in its planned cluster, or return None.
+
+    These pods may also fit in the group's old cluster, which has no room for the later pods.
+    """
+    state = evaluator.state
+    key = state.backlog.proxies[uids[0]].group_key
+    planned = state.groups.get_planned_cluster(key, state.elapsed_ms)
+    if not planned or planned in evaluator.silent:
+        return None
+    outcome = book_together(evaluator, preemption, uids, (), planned)
+    return outcome if outcome.fits else None
 
 
 def book_together(

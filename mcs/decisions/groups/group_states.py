@@ -25,28 +25,28 @@ from mcs.projections.state import State
 GATHERING, WAITING, STARTING, RUNNING, DEGRADED, BLOCKED, RESTARTING, MOVING, FINISHED = GroupState
 
 START_TRANSITIONS: Final = {
-    (GATHERING, WAITING): "a gang has enough pods, or 2 to 10 seconds pass for an inferred group",
-    (WAITING, STARTING): "a cluster has room for the group, or the source binds a member",
-    (STARTING, WAITING): "a member is rejected, or is stuck for `--stuck-after`",
-    (STARTING, RUNNING): "all members have started",
-    (RUNNING, FINISHED): "all members have ended",
+    (GATHERING, WAITING): "A gang is complete, or 2 to 10 seconds have passed.",
+    (WAITING, STARTING): "A cluster has room, or the source binds a member.",
+    (STARTING, WAITING): "A member is rejected, or is stuck for --stuck-after.",
+    (STARTING, RUNNING): "All members have started.",
+    (RUNNING, FINISHED): "All members have ended.",
 }
 """The transitions that the members cause, and the event or time limit for each."""
 
 TRANSITIONS: Final = {
-    (RUNNING, DEGRADED): "a member runs while another member waits or is stuck",
-    (DEGRADED, RUNNING): "no member waits or is stuck anymore",
-    (DEGRADED, DEGRADED): "`--restart-after` has passed, and no cluster fits the group",
-    (DEGRADED, RESTARTING): "`--restart-after` has passed, and another cluster fits the group",
-    (DEGRADED, MOVING): "the same, for a declared group of Deployments or StatefulSets",
-    (DEGRADED, BLOCKED): "the same, but mcs must not evict the running members",
-    (BLOCKED, RUNNING): "a person runs the command that the pod names, or the member finds room",
-    (BLOCKED, DEGRADED): "the obstacle or the other cluster has changed",
-    (RESTARTING, RUNNING): "the replacements are placed, or `--grow-within` has passed",
-    (RESTARTING, RESTARTING): "evictions are denied for `--restart-after`, or succeed again",
-    (MOVING, RUNNING): "no member is left in the old cluster",
-    (MOVING, MOVING): "evictions are denied for `--restart-after`, or succeed again",
-    (MOVING, DEGRADED): "a member cannot start in the new cluster for `--restart-after`",
+    (RUNNING, DEGRADED): "A member runs while another member waits or is stuck.",
+    (DEGRADED, RUNNING): "No member waits or is stuck anymore.",
+    (DEGRADED, DEGRADED): "After --restart-after, no cluster fits the group.",
+    (DEGRADED, RESTARTING): "After --restart-after, another cluster fits the group.",
+    (DEGRADED, MOVING): "The same happens to Deployments or StatefulSets.",
+    (DEGRADED, BLOCKED): "The same happens, but mcs must not evict the members.",
+    (BLOCKED, RUNNING): "A person runs the named command, or the member finds room.",
+    (BLOCKED, DEGRADED): "The obstacle or the other cluster has changed.",
+    (RESTARTING, RUNNING): "The replacements are placed, or --grow-within has passed.",
+    (RESTARTING, RESTARTING): "Evictions are denied for --restart-after, or succeed again.",
+    (MOVING, RUNNING): "No member is left in the old cluster.",
+    (MOVING, MOVING): "Evictions are denied for --restart-after, or succeed again.",
+    (MOVING, DEGRADED): "A new member cannot start within --restart-after.",
 }
 """The `GroupChanged` decisions, and the event or time limit for each.
 

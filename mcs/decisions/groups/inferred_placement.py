@@ -36,8 +36,8 @@ from mcs.decisions.groups.cluster_sizes import count_when_empty, list_large_clus
 from mcs.decisions.groups.gang_capacity import FreeGangCapacity
 from mcs.decisions.groups.gang_scheduling import (
     GangOutcome,
+    book_as_planned,
     book_members,
-    book_together,
     has_lost_member_before_start,
     list_capacities,
     list_clusters_to_skip,
@@ -76,13 +76,8 @@ def place_inferred_group(
     proxies = [proxy for proxy in proxies if not lacks_object_indefinitely(state, proxy)]
     waiting = [state.backlog.queue.compute_equivalence_class(proxy) for proxy in proxies]
     expected = _list_expected_members(state, members, waiting[0]) if waiting else []
-    if proxies and (
-        planned := state.groups.get_planned_cluster(proxies[0].group_key, state.elapsed_ms)
-    ):
-        # That cluster was chosen for the whole group, and some replacements may not exist yet.
-        uids = [proxy.uid for proxy in proxies]
-        if (outcome := book_together(evaluator, preemption, uids, (), planned)).fits:
-            return outcome
+    if proxies and (outcome := book_as_planned(evaluator, preemption, [e.uid for e in proxies])):
+        return outcome
     if not waiting or (len(waiting) == 1 and not expected):
         return GangOutcome()
     # If the source's autoscaler is already adding a node, no other cluster may add one.
