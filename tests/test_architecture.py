@@ -516,7 +516,8 @@ MAY_NAME_MARKS = (
 @pytest.mark.parametrize(
     ("pattern", "allowed"),
     [
-        (r"\.hold_label|\.placement_annotation|_waiting_mark\(", MAY_NAME_MARKS),
+        # A label selector lists the held pods without decoding the label.
+        (r"(?<!labels=keys)\.hold_label|\.placement_annotation|_waiting_mark\(", MAY_NAME_MARKS),
         # The release of a proxy is part of a status patch, which the writer sends.
         (r"\.proxy_finalizer", (*MAY_NAME_MARKS, "lifecycle.proxy_status", "install.uninstall")),
         # These modules only separate the gates of other controllers from the gate of mcs.

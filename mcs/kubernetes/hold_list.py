@@ -10,7 +10,8 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import Metadata
+from mcs.kubernetes.kinds import Metadata, Pod
+from mcs.kubernetes.pod_state import find_hold
 from mcs.names import Keys
 
 UID_PREFIX_LENGTH: Final = 8
@@ -43,8 +44,8 @@ def format_hold_entry(pod: Metadata, keys: Keys) -> str:
 
     The entry ends with the attempt, so that each new hold changes the Namespace's resourceVersion.
     """
-    uid, dot, attempt = (pod.labels or {}).get(keys.hold_label, "").partition(".")
-    return f"{pod.name}/{uid[:UID_PREFIX_LENGTH]}.{attempt}" if dot and uid == pod.uid else ""
+    uid, dot, attempt = find_hold(Pod(metadata=pod), keys).partition(".")
+    return f"{pod.name}/{uid[:UID_PREFIX_LENGTH]}.{attempt}" if dot else ""
 
 
 def parse_hold_list(namespace: Metadata, keys: Keys) -> HoldList:
