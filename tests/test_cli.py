@@ -98,6 +98,8 @@ def test_a_closed_output_pipe_is_not_an_error():
         ["cluster", "cordon"],
         ["cluster", "uncordon"],
         ["cluster", "remove"],
+        ["cluster", "off"],
+        ["cluster", "on"],
         ["release"],
     ],
 )

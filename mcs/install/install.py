@@ -19,8 +19,9 @@ from mcs.deployment.placement_queries import is_query_binding
 from mcs.errors import Busy, ClusterError, NotReady, Unreachable
 from mcs.install.changes import compare_settings
 from mcs.install.checks.check import CheckSeverity
+from mcs.install.checks.collectors.installation import read_switch
 from mcs.install.checks.collectors.preflight import run_preflight_checks
-from mcs.install.checks.off_switch import format_switch_command, read_switch
+from mcs.install.checks.off_switch import format_switch_command
 from mcs.install.federation_identity import check_federation
 from mcs.install.kept_access import (
     describe_missing_query_binding,

@@ -22,8 +22,8 @@ from mcs.install.checks.collectors.admission import (
     get_webhook_annotation_domain,
     read_webhook_configuration,
 )
-from mcs.install.checks.collectors.installation import read_agent_environment
-from mcs.install.checks.off_switch import format_switch_command, read_switch
+from mcs.install.checks.collectors.installation import read_agent_environment, read_switch
+from mcs.install.checks.off_switch import format_switch_command
 from mcs.install.switch_release import SwitchedCluster, WaitingPodReleaser
 from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.json_data import get_dict

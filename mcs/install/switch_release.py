@@ -20,9 +20,8 @@ from mcs.agent.executor.creations import IN_FLIGHT_TIMEOUT_S
 from mcs.agent.local_wait.hold_lists import WRITE_INTERVAL_S
 from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.errors import ClusterError, Conflict, NotFound
-from mcs.install.checks.collectors.installation import read_lease_renew_time
+from mcs.install.checks.collectors.installation import read_lease_renew_time, read_switch
 from mcs.install.checks.collectors.preflight import fetch_caller_identity
-from mcs.install.checks.off_switch import read_switch
 from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.hold_list import (
     HoldList,
@@ -194,8 +193,8 @@ class WaitingPodReleaser:
         while True:
             namespace = (await api.get(NAMESPACES, name)).metadata
             stored = parse_hold_list(namespace, keys)
-            held = (await api.list(PODS, namespace=name, labels=keys.hold_label)).items
-            if stored.entries <= {format_hold_entry(pod.metadata, keys) for pod in held}:
+            pods = (await api.list(PODS, namespace=name)).items
+            if stored.entries <= {format_hold_entry(pod.metadata, keys) for pod in pods}:
                 return
             # A list must become partial before it is removed (see `HoldListController`).
             is_complete = stored.stage == HoldListStage.COMPLETE

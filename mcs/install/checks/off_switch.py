@@ -5,23 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from mcs.errors import NotFound
 from mcs.install.checks.agent import NEEDS_INSTALLATION
 from mcs.install.checks.check import HealthCheckDefinition, HealthProblem, format_shell_command
 from mcs.install.checks.cluster_facts import ClusterFacts
-from mcs.kubernetes.kinds import NAMESPACES
-from mcs.names import Keys
-from mcs.ports import Cluster
 from mcs.settings import LeaseSettings
-
-
-async def read_switch(cluster: Cluster, namespace: str, keys: Keys) -> str:
-    """Return the time at which mcs was switched off in a cluster, or "" if mcs is on."""
-    try:
-        annotations = (await cluster.get(NAMESPACES, namespace)).metadata.annotations
-    except NotFound:
-        return ""
-    return (annotations or {}).get(keys.switched_off_annotation, "")
 
 
 def format_switch_command(position: str, contexts: Sequence[str], namespace: str) -> str:

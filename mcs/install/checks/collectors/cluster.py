@@ -28,7 +28,6 @@ from mcs.install.checks.collectors.platforms import collect_platform_facts
 from mcs.install.checks.collectors.preflight import fetch_caller_identity
 from mcs.install.checks.collectors.relay_access import find_missing_relay_policies
 from mcs.install.checks.collectors.virtual_nodes import read_unissued_requests, read_virtual_nodes
-from mcs.install.checks.off_switch import read_switch
 from mcs.install.checks.platform_facts import PlatformFacts
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, Kind, MetadataOnlyObject
@@ -166,7 +165,7 @@ async def _read_admission(
     enabled = [name for name in labels if labels[name].get(NAMESPACE_LABEL) == NAMESPACE_ENABLED]
     fields: dict[str, Any] = {"labels": labels}
     keys = Keys(known.domain or DEFAULT_DOMAIN)
-    off_since = await read_switch(cluster, known.namespace, keys)
+    off_since = await installation.read_switch(cluster, known.namespace, keys)
     fields["is_switched_off"] = bool(off_since) or is_bypassed(registered or {})
     fields["refusals"] = await admission.find_pod_rejections(cluster, enabled)
     if known.is_source:

@@ -13,10 +13,11 @@ from mcs.errors import NotFound
 from mcs.install.checks.cluster_facts import InstalledDeployment, ObjectDifference
 from mcs.kubernetes.drift import build_drift_patch
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import LEASES, PODS
+from mcs.kubernetes.kinds import LEASES, NAMESPACES, PODS
 from mcs.kubernetes.status import rollout
 from mcs.kubernetes.status.delegate_start import describe_pod_start_problem, has_delegate_started
 from mcs.kubernetes.status.delegate_status import extract_delegate_status
+from mcs.names import Keys
 from mcs.ports import Cluster
 from mcs.settings import LeaseSettings
 
@@ -100,3 +101,12 @@ async def read_lease_renew_time(cluster: Cluster, namespace: str) -> str | None:
     writes = cast(list[dict[str, str]], metadata.get("managedFields") or [])
     times = [each["time"] for each in writes if "f:renewTime" in str(each.get("fieldsV1"))]
     return max(times, default=spec.get("renewTime"))
+
+
+async def read_switch(cluster: Cluster, namespace: str, keys: Keys) -> str:
+    """Return the time at which mcs was switched off in a cluster, or "" if mcs is on."""
+    try:
+        annotations = (await cluster.get(NAMESPACES, namespace)).metadata.annotations
+    except NotFound:
+        return ""
+    return (annotations or {}).get(keys.switched_off_annotation, "")
