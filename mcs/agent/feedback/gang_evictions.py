@@ -25,7 +25,9 @@ from mcs.runtime.pod_writes import evict_pod
 from mcs.runtime.workqueue import WorkQueue
 
 RETRY_S: Final = 10.0
-"""The delay before an eviction that a PodDisruptionBudget has denied is requested again."""
+"""The longest delay before an eviction that a PodDisruptionBudget has denied is requested again."""
+FIRST_RETRY_S: Final = 1.0
+"""The first such delay. It is short, because a budget counts a new member a little late."""
 _logger = logging.getLogger(__name__)
 
 
@@ -42,6 +44,7 @@ class GangEvictor:
         self._context = context
         self._ledger = ledger
         self._ready = ready
+        self._delays_s: dict[str, float] = {}
         self._queue = WorkQueue(self._evict, context.clock, name="gang evictions", workers=8)
 
     async def run(self) -> None:
@@ -57,6 +60,7 @@ class GangEvictor:
             self._queue.add(placement.id)
 
     async def _evict(self, id: str) -> float | None:
+        delay_s = self._delays_s.pop(id, FIRST_RETRY_S)
         placement = self._ledger.placements.get(id)
         if placement is None or not placement.is_due_for_eviction:
             return None
@@ -71,7 +75,8 @@ class GangEvictor:
         except Busy as error:
             remedy = f". {format_budget_remedy(placement.namespace)}"
             self._warn(placement, f"cannot be evicted yet ({error.message}), although", remedy)
-            return RETRY_S
+            self._delays_s[id] = min(2 * delay_s, RETRY_S)
+            return delay_s
         self._warn(placement, "evicted, because")
         fields = get_placement_log_fields(placement)
         _logger.info("evicted pod %s, whose group ran only in part", pod, extra=fields)
