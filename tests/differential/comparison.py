@@ -102,7 +102,7 @@ def list_shortfalls(workload, plain, elected):
 
 def _may_group_wait(workload, plain, elected):
     """Return whether one of the guarantee's exceptions for pod groups applies."""
-    if plain.used_unknown_autoscaler and workload.group != "inferred":
+    if plain.used_unknown_autoscaler and workload.group == "gang" and workload.replicas > 1:
         return True
     # If the source cannot run the whole group, mcs may keep the group for another cluster. In a
     # group of size 1, the first pod must start anyway.

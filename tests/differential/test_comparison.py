@@ -101,7 +101,7 @@ def test_a_group_must_start_if_all_plain_pods_start(group):
     assert list_shortfalls(workload, TWO, REMOTE)
     assert bool(list_shortfalls(workload, LOCAL, PENDING)) == (group == "one")
     scaled_up = Outcome(started=2, used_unknown_autoscaler=True)
-    assert bool(list_shortfalls(workload, scaled_up, PENDING)) == (group == "inferred")
+    assert bool(list_shortfalls(workload, scaled_up, PENDING)) == (group != "gang")
     assert bool(list_shortfalls(workload, TWO, TWO)) == (group != "inferred")
 
 
