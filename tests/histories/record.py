@@ -55,6 +55,7 @@ from mcs.events.observations import (
     Phase,
     PodGone,
     ProxyGone,
+    UnsentManifest,
     VirtualNodeObserved,
 )
 from mcs.events.tenancy import ReportedSourceRule
@@ -126,6 +127,8 @@ def story():
     _start_gang_and_replicas(world)
     _share_and_limit(world)
     _pack_and_reserve(world)
+    _restart_gang(world)
+    _revoke_unsent_placement(world)
     _compact(world)
     world.mark()
     return world
@@ -318,6 +321,54 @@ def _pack_and_reserve(world):
             world.ended(live.id, "c1", End.SUCCEEDED)
         world.gone(uid)
     world.cycle()
+
+
+def _restart_gang(world):
+    """Let a gang lose a node, wait for a person, and then restart in another cluster."""
+    device = {"example.com/npu": 1}
+    world.join("c7", roles=("source",))
+    world.join("c8", *(node(name, more=device) for name in ("n1", "n2")))
+
+    def create(uids, retries):
+        group = Group(name="npu", size=2, owner="Job/npu", workload="job/npu", retries=retries)
+        world.proxies("c7", *(proxy(uid, requests=device, group=group) for uid in uids))
+        while world.cycle():
+            pass
+
+    def delete(uid):
+        gone = DelegateGone(placement=f"{uid}.1", namespace="default", name="d", end=End.DELETED)
+        world.delegates("c8", "c7", gone)
+        world.proxies("c7", ProxyGone(uid=uid, namespace="default", name=f"pod-{uid}"))
+
+    create(("npu1", "npu2"), 0)
+    for uid, name in (("npu1", "n1"), ("npu2", "n2")):
+        seen = delegate(f"{uid}.1", phase=Phase.RUNNING, node=name, requests=device)
+        world.delegates("c8", "c7", seen)
+    world.capacity("c8", NodeGone(name="n2"))
+    delete("npu2")
+    create(("npu3",), 0)
+    world.tick(5, times=10)
+    world.join("c9", *(node(name, more=device) for name in ("n1", "n2")))
+    create(("npu1", "npu3"), 0)
+    create(("npu1", "npu3"), 6)
+    delete("npu1")
+    create(("npu4",), 5)
+    world.delegates("c9", "c7", delegate("npu4.1", phase=Phase.SUCCEEDED, requests=device))
+    assert world.state.ledger.get_latest_placement("npu3").target == "c9"
+
+
+def _revoke_unsent_placement(world):
+    """Take a pod away from a target that stops before it has requested the manifest."""
+    world.proxies("c7", proxy("unsent", pinned_to="c8"))
+    world.cycle()
+    world.observe("c8", subjects.CLUSTER, ClusterLeft(reason="stopped"))
+    for is_final in (False, True):
+        unsent = UnsentManifest(placement="unsent.1", is_final=is_final)
+        world.proxies("c7", proxy("unsent", pinned_to="c8", unsent=unsent))
+        world.tick(5, times=7)
+        while world.cycle():
+            pass
+    assert not world.state.ledger.placements["unsent.1"].live
 
 
 def _run_and_end(world):

@@ -28,7 +28,7 @@ from mcs.decisions.groups.group_states import (
 from mcs.decisions.groups.restart_planner import RestartPlanner, add_obstacle, check_replacements
 from mcs.decisions.queue.reviews import get_review_window
 from mcs.events.decisions import Decision, GroupChanged, PlacementWithdrawn
-from mcs.events.groups import GangFailure, GroupObstacle, GroupRecovery
+from mcs.events.groups import GangFailure, Group, GroupObstacle, GroupRecovery
 from mcs.events.node_pools import NODE_PROVISION_TIMEOUT_S
 from mcs.kubernetes.status.delegate_status import decode_delegate_status
 from mcs.kubernetes.status.reachability import READY
@@ -113,9 +113,7 @@ class GroupLifecycle:
             return self._continue_restart(group, record)
         if record is not None and current is MOVING:
             return self._continue_move(group, record)
-        # The pods that a remote pod owns follow that pod, which a restart would not move.
-        has_parent = any(each.parent for each in group.members.declared.values())
-        if has_parent or not (group.runs_in_part or group.is_half_moved):
+        if not (group.runs_in_part and all(map(_can_recover, group.members.declared.values()))):
             return None
         if record is None:
             return _build_degraded(group)
@@ -237,6 +235,13 @@ def _select_due_groups(state: State, troubled: set[GroupKey]) -> set[GroupKey]:
     members = sum(len(queue.groups[key].declared) for key in keys & queue.groups.keys())
     window = get_review_window(state, _LONGEST_REVIEW_S, len(keys) + members // _MEMBERS_PER_REVIEW)
     return set() if window.is_empty else {key for key in keys if window.includes(key[1] + key[2])}
+
+
+def _can_recover(member: Group) -> bool:
+    # An older agent reports a pod's owner, but not whether that owner would replace the pod. The
+    # pods that a remote pod owns follow that pod, which a restart would not move.
+    is_from_older_agent = member.owner and not (member.workload or member.job_set)
+    return not (is_from_older_agent or member.parent)
 
 
 def _awaits_node(group: GroupView, since_ms: int) -> bool:
