@@ -9,7 +9,7 @@
   never sent the manifest.
 - I7: A proxy is evicted only if its delegate is being deleted.
 - I7: A proxy is released only if it was deleted and has no live placement, or if an operator
-  released it or removed its source or target.
+  released it, removed its source or target, or tainted its lost target as out of service.
 - I7: A cluster is removed only by an operator, and is marked as lost only after it has been
   unresponsive for long enough.
 """
@@ -21,6 +21,7 @@ from collections.abc import Mapping
 from mcs.events import subjects
 from mcs.events.decisions import (
     ClusterLost,
+    ClusterRecovered,
     ClusterRemoved,
     Decision,
     PlacementWithdrawn,
@@ -44,6 +45,7 @@ from mcs.events.observations import (
     ProxyObserved,
     ResyncCompleted,
     ResyncStarted,
+    VirtualNodeObserved,
 )
 from simulator.checkers.violations import Violations
 
@@ -61,10 +63,13 @@ class CauseChecker:
         # The following attributes are keyed by cluster name.
         self._last_frame_ns: dict[str, int] = {}
         self._removed_by_operator: set[str] = set()
+        self._is_lost: dict[str, bool] = {}
         self._removed: set[str] = set()
         self._resyncs: dict[str, int] = {}
         """The sequence number at which each source last started a resync of its proxies."""
 
+        self._is_out_of_service: dict[tuple[str, str], bool] = {}
+        """Whether a virtual node has the out-of-service taint, by source and target."""
         self._released_by_operator: set[tuple[str, str, str]] = set()
         """The source, namespace and name of each proxy that an operator released."""
 
@@ -101,7 +106,10 @@ class CauseChecker:
         """Record the events of an accepted observation frame."""
         self._last_frame_ns[frame.cluster] = time_ns
         for event in frame.events:
-            if self._is_authoritative(frame.cluster, event):
+            if isinstance(event, VirtualNodeObserved):
+                is_tainted = event.out_of_service and event.present
+                self._is_out_of_service[frame.cluster, event.target] = is_tainted
+            elif self._is_authoritative(frame.cluster, event):
                 self._observe(frame.cluster, frame.channel, event, sequence)
 
     def decide(
@@ -196,6 +204,8 @@ class CauseChecker:
         match event:
             case PolicyActivated():
                 self._lost_after_s = event.policy.lost_after_s
+            case ClusterLost() | ClusterRecovered():
+                self._is_lost[event.cluster] = isinstance(event, ClusterLost)
             case ClusterRemoved():
                 self._removed.add(event.cluster)
             case PodPlaced():
@@ -282,6 +292,9 @@ class CauseChecker:
         action = f"releases {event.namespace}/{event.name} ({event.uid})"
         deleted = event.uid in self._deleted_proxies or event.source in self._removed
         if (event.source, event.namespace, event.name) in self._released_by_operator and deleted:
+            return ""
+        is_tainted = self._is_out_of_service.get((event.source, event.target))
+        if deleted and is_tainted and self._is_lost.get(event.target):
             return ""
         if event.target in self._removed and event.placement:
             return ""
