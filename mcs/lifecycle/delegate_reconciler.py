@@ -194,14 +194,18 @@ def _delete_unstarted(placement: Placement, pod: Pod) -> DelegateStep:
         return WaitForChange(
             "the delegate has started and is kept, but its start is not in the log yet"
         )
-    meta = pod.metadata
+    meta, grace_s = pod.metadata, placement.grace_s
+    # Without a grace period, the API server does not wait for the kubelet, which may have started a
+    # container without reporting it. The pod would then be placed again and run twice.
+    if grace_s is None and pod.spec.termination_grace_period_seconds == 0:
+        grace_s = 1
     return DeleteDelegatePod(
         placement=placement.id,
         namespace=meta.namespace,
         name=meta.name,
         uid=meta.uid,
         resource_version=meta.resource_version,
-        grace_s=placement.grace_s,
+        grace_s=grace_s,
     )
 
 

@@ -32,9 +32,9 @@ async def place_in_dead_target(world, annotations=None):
     await eventually(lambda: "pod.placed" in world.log())
 
 
-async def bind_without_kubelet(world, annotations=None):
+async def bind_without_kubelet(world, annotations=None, **spec):
     await world.kill("kubelet")
-    await world.create("1", annotations)
+    await world.create("1", annotations, **spec)
     await asyncio.sleep(8)
     assert (await world.delegate()).spec.node_name
 
@@ -98,9 +98,10 @@ async def test_a_deleted_pod_in_a_lost_cluster_names_the_taint_that_releases_it(
         assert await world.proxy() is None
 
 
-async def test_a_pod_leaves_a_silent_kubelet_only_when_its_delegate_is_gone():
+@pytest.mark.parametrize("grace_s", [30, 0])
+async def test_a_pod_leaves_a_silent_kubelet_only_when_its_delegate_is_gone(grace_s):
     async with Federation().running() as world:
-        await bind_without_kubelet(world)
+        await bind_without_kubelet(world, terminationGracePeriodSeconds=grace_s)
 
         await shows(world, "the kubelet of node n1 has not reported", KUBELET_WAIT_S)
         await shows(world, f"kubectl delete pod {DELEGATE} -n default --force")
