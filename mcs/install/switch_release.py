@@ -150,7 +150,8 @@ class WaitingPodReleaser:
         ]
 
     async def _release_unless_delegated(self, pods: list[Pod], names: set[str]) -> None:
-        targets = [each for each in self._clusters if each.name in names]
+        # A cluster can have delegates although its virtual node is missing, so check all clusters.
+        targets = self._clusters
         if missing := sorted(names - {each.name for each in targets}):
             remedy = "Run this command with the contexts of all clusters"
             self._left[f"they may be running in {', '.join(missing)}. {remedy}"] += pods
@@ -161,11 +162,12 @@ class WaitingPodReleaser:
         )
         found = await asyncio.gather(*map(self._list_delegated_uids, targets))
         for target, uids in zip(targets, found, strict=True):
+            name = target.name or target.context
             if uids is None:
                 remedy = "Stop that agent, and run this command again"
-                self._left[f"the agent of {target.name} may still start them. {remedy}"] += pods
+                self._left[f"the agent of {name} may still start them. {remedy}"] += pods
                 return
-            reason = f"they run in {target.name}. The agent will update their status"
+            reason = f"they run in {name}. The agent will update their status"
             self._left[reason] += [pod for pod in pods if pod.metadata.uid in uids]
             pods = [pod for pod in pods if pod.metadata.uid not in uids]
         await self._release_all(pods)

@@ -10,7 +10,7 @@ from mcs.admission.registration import WEBHOOK, WebhookUrl, build_webhook_config
 from mcs.errors import BadSettings, Busy, Unreachable
 from mcs.install.switch import switch_cluster
 from mcs.install.switch_release import WaitingPodReleaser
-from mcs.kubernetes.kinds import NAMESPACES, PODS, WEBHOOKS
+from mcs.kubernetes.kinds import NAMESPACES, NODES, PODS, WEBHOOKS
 from mcs.kubernetes.pod_state import PodState, get_pod_state
 from mcs.settings import LeaseSettings
 from tests.support.local_wait_federation import GANG, Federation
@@ -162,12 +162,15 @@ async def test_a_hold_without_a_placement_is_removed_without_checking_the_target
         assert await read_state(world) is PodState.WAITING
 
 
-async def test_a_pod_with_a_delegate_keeps_its_gate():
+@pytest.mark.parametrize("has_virtual_node", [True, False])
+async def test_a_pod_with_a_delegate_keeps_its_gate(has_virtual_node):
     async with running() as world:
         await crash(world, "kubelet")
         await world.create(cpu="1")
         await eventually(world.delegate)
         await crash(world, "c1", "scheduler")
+        if not has_virtual_node:
+            await world.source.delete(NODES, "mcs-c2", grace_s=0)
 
         assert "they run in c2" in await switch(world, "c1 c2")
         assert await read_state(world) is PodState.GATED
