@@ -172,10 +172,10 @@ def reconcile_proxy(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
         return ()
     if latest is None or not latest.decided or latest.is_revoked:
         return _explain(view)
-    return _follow(view, latest)
+    return _follow(view, latest, keys)
 
 
-def _follow(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
+def _follow(view: ProxyView, latest: Placement, keys: Keys) -> tuple[ProxyStep, ...]:
     """Return the steps for a proxy that has a placement and is not being deleted."""
     if latest.live and view.proxy.spec.node_name not in {
         None,
@@ -186,7 +186,7 @@ def _follow(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
     succeeded = latest.phase is Phase.SUCCEEDED or latest.end is End.SUCCEEDED
     failed = latest.phase is Phase.FAILED or latest.end is End.FAILED
     if view.results.due and (succeeded or failed):
-        return (*_bind(view, latest), CollectWorkflowResults())
+        return (*_bind(view, latest, keys), CollectWorkflowResults())
     if view.results.lost and succeeded:
         return (_fail_results_lost(latest, view.results.lost),)
     if finish := _finish(latest):
@@ -195,10 +195,10 @@ def _follow(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
         why = ShowWaitReason(
             scheduled_condition.WAITING_FOR_DELEGATE, user_messages.format_delayed_creation(latest)
         )
-        return (*_bind(view, latest), why)
+        return (*_bind(view, latest, keys), why)
     shown = _show(view, latest)
     if shown or not latest.stage.is_final:
-        return (*_bind(view, latest), *shown)
+        return (*_bind(view, latest, keys), *shown)
     return _explain(view)
 
 
@@ -262,10 +262,12 @@ def _finish(latest: Placement) -> FinishProxy | None:
             return None
 
 
-def _bind(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
+def _bind(view: ProxyView, latest: Placement, keys: Keys) -> tuple[ProxyStep, ...]:
     if view.proxy.spec.node_name or latest.intent >= PlacementDesiredState.WITHDRAWN:
         return ()
     unseen = latest.target in view.lost and latest.live and not view.can_be_revoked
+    # A pod without a gate or a hold has no delegate, for example after `mcs cluster off`.
+    unseen = unseen and get_pod_state(view.proxy, keys) is not PodState.WAITING
     return (BindProxy(format_virtual_node_name(latest.target)),) if latest.started or unseen else ()
 
 

@@ -191,6 +191,18 @@ async def test_a_target_that_has_the_manifest_of_a_released_pod_never_creates_it
         assert await world.delegate() is None
 
 
+async def test_a_released_pod_is_not_bound_to_its_lost_target():
+    async with running() as world:
+        await fail_creation_of_delegate(world, Busy("slow down", code=429))
+        await crash(world, "c1", "c2")
+        await switch(world, "c1 c2")
+
+        world.start("c1")
+        await asyncio.sleep(70)
+
+        assert await read_state(world) is PodState.WAITING
+
+
 async def test_a_pod_keeps_its_gate_if_the_agent_of_a_target_ignores_the_switch(monkeypatch):
     monkeypatch.setattr("mcs.agent.off_switch.OffSwitch.on_namespace", lambda *_: None)
     async with running() as world:
