@@ -165,6 +165,7 @@ class SimulatedCluster:
     def create_kube_scheduler(self) -> KubeScheduler:
         """Return the kube-scheduler of the cluster."""
         scheduler = KubeScheduler(self.api, self._clock)
+        scheduler.honors_nominations = self.plan.nominates
         if self.plan.machines:
             scheduler.delay_s = KUBE_SCHEDULER_DELAY_S
         return scheduler

@@ -67,10 +67,10 @@ def _draw_clusters(random: Random, replicas: int) -> tuple[ClusterPlan, ...]:
     """Draw a source, which is often too small for a group, and one or two other targets."""
     full = (_NODE_MILLI,) * replicas
     own = random.choice((full, full, full, full[1:], (200,)))
-    clusters = [ClusterPlan(name="c1", nodes=own, urgent=True)]
+    clusters = [ClusterPlan(name="c1", nodes=own, urgent=True, nominates=True)]
     for name in ("c2",) if random.random() < (0.7 if own == full else 0.2) else ("c2", "c3"):
         nodes = (_NODE_MILLI,) * (replicas + random.choice((0, 0, 1)))
-        clusters.append(ClusterPlan(name=name, nodes=nodes, roles=("target",), urgent=True))
+        clusters.append(replace(clusters[0], name=name, nodes=nodes, roles=("target",)))
     return tuple(clusters)
 
 

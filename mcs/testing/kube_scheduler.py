@@ -37,11 +37,13 @@ class KubeScheduler:
 
     Attributes:
         delay_s: The delay before reacting to a change, which simulates scheduling back-off.
+        honors_nominations: Whether a preemptor keeps its nominated node from less urgent pods.
         serves: A function that returns whether this scheduler is responsible for a pod.
         fails: A function that returns whether a scheduler plugin fails for a pod.
     """
 
     delay_s = 0.0
+    honors_nominations = False
 
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
         self._cluster = cluster
@@ -106,6 +108,10 @@ class KubeScheduler:
         best: tuple[int, int, str] | None = None
         for node in self._nodes.objects.get("", {}).values():
             free = self._compute_free(node)
+            for other in self._pending_pods() if self.honors_nominations else ():
+                is_nominated = other.status.nominated_node_name == node.metadata.name
+                if is_nominated and _priority(other) > _priority(pod):
+                    _allocate(free, other)
             failures = list_node_fit_failures(pod, node, free)
             reasons.update(failures)
             choice = (-sum_matching_preferences(pod, node), -free["cpu"], node.metadata.name)

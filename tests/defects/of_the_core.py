@@ -82,7 +82,7 @@ OF_THE_CORE = (
         ("I5",),
         (
             Edit(
-                gang_scheduling.place_group,
+                gang_scheduling.book_together,
                 "spread=spread)",
                 "spread=True)",
             ),
