@@ -106,6 +106,7 @@ def test_the_randomly_generated_logs_contain_all_kinds_of_events():
 
 def test_serialization_covers_every_field_of_the_state():
     apart = {"membership", "inventory", "objects", "backlog", "ledger", "history", "commands"}
+    apart.add("groups")
 
     assert set(vars(State())) == apart | set(serialization._PLAIN_FIELDS)
 

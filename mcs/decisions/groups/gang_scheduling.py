@@ -19,6 +19,7 @@ import numpy as np
 from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.scale_up import may_scale_up
 from mcs.decisions.constraints.backoff import list_search_stages
+from mcs.decisions.constraints.constraint import Hint
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
 from mcs.decisions.groups.gang_capacity import (
@@ -65,6 +66,7 @@ class GangOutcome(NamedTuple):
             because `group_cluster` was chosen only for its current free capacity.
         source_verdict: The verdict that keeps the members of an inferred group out of a source that
             is too small for the whole group.
+        hints: Further parts of the state whose change can alter this result.
     """
 
     places: dict[str, NodeChoice] = {}
@@ -78,6 +80,7 @@ class GangOutcome(NamedTuple):
     conflicts: Sequence[tuple[str, NodeChoice]] = ()
     is_provisional: bool = False
     source_verdict: Excluded | None = None
+    hints: tuple[Hint, ...] = ()
 
     def to_follower_outcome(self, members: GroupMembers) -> GangOutcome:
         """Return the result for the waiting members that are not among `places`."""

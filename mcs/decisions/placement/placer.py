@@ -27,6 +27,7 @@ from mcs.decisions.groups.gang_scheduling import (
     place_group,
 )
 from mcs.decisions.groups.inferred_placement import pin_follower, place_inferred_group
+from mcs.decisions.groups.source_trial import try_source
 from mcs.decisions.parking.refusal import Refusal
 from mcs.decisions.placement.placement_builder import PlacementBuilder
 from mcs.decisions.placement.shares import NamespaceShares
@@ -173,6 +174,7 @@ class Placer:
             variant=variant,
             group=outcome,
             group_key=key,
+            hints=set(outcome.hints),
             is_silent=outcome.is_gathering,
             is_fragile=has_tried_nodes
             or outcome.is_provisional
@@ -193,7 +195,8 @@ class Placer:
             return outcome
         if members.is_inferred:
             return place_inferred_group(self._state, self._evaluator, self.preemption, members)
-        return place_group(self._state, self._evaluator, self.preemption, key)
+        outcome = place_group(self._state, self._evaluator, self.preemption, key)
+        return outcome if outcome.fits else try_source(self._evaluator, members, outcome)
 
     def place_group(self, key: GroupKey) -> GangOutcome | Attempt | None:
         """Evaluate a group, and place it if it fits.

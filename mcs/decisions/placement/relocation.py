@@ -34,6 +34,7 @@ from mcs.decisions.groups.gang_scheduling import (
     book_in_other_cluster,
     choose_source_without_node,
 )
+from mcs.decisions.groups.source_trial import is_on_trial
 from mcs.decisions.upkeep.withdrawals import build_withdrawal
 from mcs.events.decisions import PlacementWithdrawn, TerminationCause
 from mcs.names import format_virtual_node_name, is_virtual_node_name
@@ -78,7 +79,7 @@ def relocate_stuck_pods(
             lacks_node and state.features.unplanned_scale_ups and may_scale_up(state, proxy)
         )
         key = (queue.compute_equivalence_class(proxy).key, placement.target, grows, lacks_node)
-        starts_over = _avoids_released_nodes(state, placement)
+        starts_over = is_on_trial(placement) or _avoids_released_nodes(state, placement)
         if placement.uid in done or (key in unmovable and not starts_over):
             continue
         moving = _list_moving_together(state, placement)
