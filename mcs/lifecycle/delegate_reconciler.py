@@ -196,8 +196,12 @@ def _delete_unstarted(placement: Placement, pod: Pod) -> DelegateStep:
         )
     meta, grace_s = pod.metadata, placement.grace_s
     # Without a grace period, the API server does not wait for the kubelet, which may have started a
-    # container without reporting it. The pod would then be placed again and run twice.
-    if grace_s is None and pod.spec.termination_grace_period_seconds == 0:
+    # container without reporting it. The pod would then be placed again and run twice. A kubelet
+    # that has not even accepted the pod would never confirm the deletion, so it is not awaited.
+    is_accepted = pod.status.start_time or pod.status.host_ip
+    seen = placement.seen
+    is_ignored = seen is not None and seen.node and seen.problem and not is_accepted
+    if grace_s is None and pod.spec.termination_grace_period_seconds == 0 and not is_ignored:
         grace_s = 1
     return DeleteDelegatePod(
         placement=placement.id,

@@ -98,10 +98,25 @@ async def test_a_deleted_pod_in_a_lost_cluster_names_the_taint_that_releases_it(
         assert await world.proxy() is None
 
 
-@pytest.mark.parametrize("grace_s", [30, 0])
-async def test_a_pod_leaves_a_silent_kubelet_only_when_its_delegate_is_gone(grace_s):
+@pytest.mark.parametrize("is_accepted", [True, False])
+async def test_without_a_grace_period_mcs_awaits_only_a_kubelet_that_accepted_the_pod(is_accepted):
     async with Federation().running() as world:
-        await bind_without_kubelet(world, terminationGracePeriodSeconds=grace_s)
+        await bind_without_kubelet(world, terminationGracePeriodSeconds=0)
+        first = await world.delegate()
+        if is_accepted:
+            await begin_creation(world)
+
+        await asyncio.sleep(400)
+
+        current = await world.delegate()
+        is_kept = current is not None and current.metadata.uid == first.metadata.uid
+        assert is_kept == is_accepted
+        assert "placement.withdrawn" in world.log()
+
+
+async def test_a_pod_leaves_a_silent_kubelet_only_when_its_delegate_is_gone():
+    async with Federation().running() as world:
+        await bind_without_kubelet(world)
 
         await shows(world, "the kubelet of node n1 has not reported", KUBELET_WAIT_S)
         await shows(world, f"kubectl delete pod {DELEGATE} -n default --force")
