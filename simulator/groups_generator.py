@@ -11,19 +11,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from simulator.cluster_plan import ClusterPlan
+from simulator.group_plan import DisruptGroup, Disruption, GroupWorkload, UpdateGroup
 from simulator.hidden_rules_generator import compute_fault_phase_s, draw_short_faults
-from simulator.plan import (
-    BreakStarts,
-    Burst,
-    DisruptGroup,
-    Disruption,
-    GroupWorkload,
-    Operation,
-    Plan,
-    UpdateGroup,
-)
+from simulator.plan import BreakStarts, Burst, Operation, Plan, Upgrade
 
 _START_S: Final = 4.0
+_LAST_SCHEMA_WITHOUT_RECOVERY: Final = 12
 _NODE_MILLI: Final = 1000
 # A member needs a whole node or half of a node, and leaves room for a Ray head.
 _MEMBER_MILLI: Final = (900, 900, 900, 450)
@@ -48,6 +41,10 @@ def generate_groups_plan(seed: int, random: Random) -> Plan:
     faults = draw_short_faults(random, clusters)[:3] if random.random() < 0.2 else []
     # Some faults come late enough to interrupt a restart.
     faults = [replace(each, at_s=each.at_s + random.choice((2, 6))) for each in faults]
+    # An older scheduler may evict pods that nothing replaces, so those plans get no upgrade.
+    groups = [each for each in workload if isinstance(each, GroupWorkload)]
+    if seed % 20 == 19 and all(each.kind in {*_ROLLING_KINDS, "RayCluster"} for each in groups):
+        workload.append(Upgrade(at_s=_START_S + 4, for_s=1.0, agents=_LAST_SCHEMA_WITHOUT_RECOVERY))
     return Plan(
         seed=seed,
         clusters=clusters,

@@ -34,6 +34,7 @@ from simulator.clusters import (
     SimulatedCluster,
 )
 from simulator.fault_phase import FaultPhase
+from simulator.group_plan import DisruptGroup, GroupWorkload, UpdateGroup
 from simulator.groups.owners import GroupOwners
 from simulator.hidden_rules import CUSTOM_SCHEDULER, LAST_GATE
 from simulator.off_switch import switch_off
@@ -46,9 +47,7 @@ from simulator.plan import (
     CordonNode,
     DeleteDelegate,
     DeletePod,
-    DisruptGroup,
     Gang,
-    GroupWorkload,
     Job,
     ObstacleKind,
     OpenGate,
@@ -60,7 +59,6 @@ from simulator.plan import (
     RemoveNode,
     Replicas,
     StopAgents,
-    UpdateGroup,
     Upgrade,
 )
 from simulator.replica_manifests import add_replica_fields

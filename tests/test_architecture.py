@@ -255,7 +255,7 @@ def test_the_simulators_plan_generators_do_not_import_the_product():
     wrong = [
         f"{name_of(path)} imports {module}"
         for path in SIMULATOR
-        if path.stem in {"plan", "cluster_plan", "hotspots"} or path.stem.endswith("_generator")
+        if path.stem in {"plan_item", "hotspots"} or path.stem.endswith(("plan", "_generator"))
         for module in imports(ast.parse(path.read_text()))
         if module.split(".")[0] == "mcs"
     ]

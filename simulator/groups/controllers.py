@@ -22,7 +22,7 @@ from mcs.testing.api_server.registry import Request
 from mcs.testing.kubelet import RUN_FOR
 from simulator.checkers.object_history import TrackedPod
 from simulator.clusters import NAMESPACE
-from simulator.plan import GroupWorkload, UpdateGroup
+from simulator.group_plan import GroupWorkload, UpdateGroup
 from simulator.world import World
 
 HEAD_MILLI: Final = 100

@@ -15,9 +15,10 @@ from mcs.names import VIRTUAL_NODE_PREFIX
 from simulator.checkers.object_history import TrackedPod
 from simulator.clusters import HIGH_PRIORITY_CLASS, NAMESPACE, SimulatedCluster
 from simulator.fault_phase import FaultPhase
+from simulator.group_plan import DisruptGroup, Disruption
 from simulator.groups.controllers import Controller
 from simulator.groups.truth import GroupTruth
-from simulator.plan import NEVER_S, DisruptGroup, Disruption
+from simulator.plan import NEVER_S
 from simulator.world import World
 
 _RETRY_S: Final = 1.0

@@ -24,11 +24,12 @@ from mcs.kubernetes.kinds import EVENTS
 from mcs.testing.api_server import Json
 from simulator.checkers import Violation
 from simulator.clusters import NAMESPACE
+from simulator.group_plan import DisruptGroup, GroupWorkload, UpdateGroup
 from simulator.groups.controllers import CONTROLLERS, Controller, JobController
 from simulator.groups.disruptions import Disruptor, send_request
 from simulator.groups.evictions import EvictionChecker
 from simulator.groups.truth import GroupTruth
-from simulator.plan import Burst, DisruptGroup, GroupWorkload, UpdateGroup
+from simulator.plan import Burst
 from simulator.world import World
 
 RECOVERY_S: Final = 90

@@ -7,7 +7,8 @@ from mcs.decisions.groups import gang_recovery
 from mcs.decisions.groups.group_states import DEGRADED, RESTARTING, TRANSITIONS
 from simulator.campaign import suppress_logging
 from simulator.cluster_plan import ClusterPlan
-from simulator.plan import DisruptGroup, Disruption, GroupWorkload, Plan
+from simulator.group_plan import DisruptGroup, Disruption, GroupWorkload
+from simulator.plan import Plan
 from simulator.runner import run
 from tests.defects.defect import Defect, Edit
 

@@ -56,7 +56,7 @@ def test_every_kind_of_operation_and_fault_is_generated():
     hostile_seeds = range(FIRST_HOSTILE_SEED, FIRST_HOSTILE_SEED + 9)
     seeds = (*SEEDS, *hostile_seeds, *HIDDEN_RULES_SEEDS, *RESERVATIONS_SEEDS, *FULL_FLEET_SEEDS)
     plans = [generate_plan(seed) for seed in seeds]
-    plans += [generate_plan(FIRST_GROUPS_SEED + offset) for offset in range(20)]
+    plans += [generate_plan(FIRST_GROUPS_SEED + offset) for offset in range(100)]
     assert {type(item) for plan in plans for item in plan.workload} == set(Operation.__args__)
     plans += [generate_plan(FIRST_FAILOVER_SEED + offset) for offset in range(10)]
     assert {type(item) for plan in plans for item in plan.faults} == set(Fault.__args__)
