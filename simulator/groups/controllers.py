@@ -196,9 +196,18 @@ class Controller:
 class JobController(Controller):
     """The controller of an Indexed Job, which counts a deleted pod as a failure."""
 
-    _reported: int | None = None
-    _is_suspended = False
-    _uncounted: frozenset[str] = frozenset()
+    def __init__(self, world: World, spec: GroupWorkload) -> None:
+        super().__init__(world, spec)
+        self._reported: int | None = None
+        self._is_suspended = False
+        self._uncounted: set[str] = set()
+        self._succeeded: set[str] = set()
+        world.checkers.history.pod_listeners.append(lambda _, pod, _old: self._record_success(pod))
+
+    def _record_success(self, pod: TrackedPod) -> None:
+        # A terminating pod has already been counted as a failure.
+        if pod.phase == "Succeeded" and not pod.deleting:
+            self._succeeded.add(pod.uid)
 
     async def suspend_and_resume(self) -> None:
         """Delete all active pods without counting them as failures, and then replace them."""
@@ -212,7 +221,7 @@ class JobController(Controller):
 
     def list_ordinals(self) -> list[int]:
         """List the indexes that have not succeeded."""
-        done = {each.ordinal for each in self.members if each.pod.phase == "Succeeded"}
+        done = {each.ordinal for each in self.members if each.pod.uid in self._succeeded}
         return [each for each in super().list_ordinals() if each not in done]
 
     def count_retries(self) -> float:
@@ -221,7 +230,7 @@ class JobController(Controller):
 
     def _count_failures(self) -> int:
         counted = (each for each in self.members if each.pod.uid not in self._uncounted)
-        return sum(not each.is_active and each.pod.phase != "Succeeded" for each in counted)
+        return sum(not each.is_active and each.pod.uid not in self._succeeded for each in counted)
 
     async def _reconcile(self) -> None:
         name, count = self.spec.name, self.spec.replicas
