@@ -113,7 +113,8 @@ class GroupLifecycle:
             return self._continue_restart(group, record)
         if record is not None and current is MOVING:
             return self._continue_move(group, record)
-        if not (group.runs_in_part and all(map(_can_recover, group.members.declared.values()))):
+        is_broken = group.runs_in_part or group.is_half_moved
+        if not (is_broken and all(map(_can_recover, group.members.declared.values()))):
             return None
         if record is None:
             return _build_degraded(group)
