@@ -11,6 +11,7 @@ import msgspec
 from mcs.adapters.process.clock import SystemClock
 from mcs.admission.elected_pods import admit_pod
 from mcs.agent.observer.publisher import ObservationPublisher
+from mcs.agent.off_switch import OffSwitch
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.errors import NoAnswer
 from mcs.events import codec, subjects
@@ -176,6 +177,7 @@ class Member:
             "namespaces": self.namespaces,
             "objects": ReferencedObjectInformer(self.cluster, self.clock),
             "cluster_status": self.cluster_status,
+            "switch": OffSwitch("mcs-system", KEYS),
             "observer": SimpleNamespace(proxies=proxies),
         }
         return SimpleNamespace(**shared | more)

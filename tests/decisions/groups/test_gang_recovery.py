@@ -217,10 +217,8 @@ def test_a_partial_start_evicts_no_pod_that_would_not_be_replaced(fields):
     world.wait(601)
 
     assert withdrawals(world) == {}
-    assert world.state.groups.get_recovery(("c1", "default", "train", 0)).pods == (
-        "pod-a0",
-        "pod-a1",
-    )
+    recovery = world.state.groups.get_recovery(("c1", "default", "train", 0))
+    assert (recovery.state, recovery.target) == ("blocked", "c3")
 
 
 def test_a_member_that_is_rejected_after_the_others_have_started_ends_the_start_too():

@@ -48,7 +48,9 @@ def inferred(name, **fields):
     ],
 )
 def test_the_labels_of_a_known_controller_name_the_group(labels, name):
-    assert observe_group(labels) == inferred(name)
+    job_set = labels.get("jobset.sigs.k8s.io/jobset-name", "")
+
+    assert observe_group(labels) == inferred(name, job_set=job_set)
 
 
 @pytest.mark.parametrize("labels", [None, {"app": "x"}, {"ray.io/cluster": ""}])
