@@ -87,6 +87,7 @@ def test_the_gang_of_the_dask_recipe_does_not_start_across_two_clusters():
     assert ask(job, count=1, cpu=16, pods=2).answer is DryRunAnswer.NEVER
     del job["metadata"]["annotations"]["multicluster.admiralty.io/group"]
     del job["metadata"]["annotations"]["multicluster.admiralty.io/group-size"]
+    job["metadata"]["annotations"]["multicluster.admiralty.io/group-placement"] = "spread"
     assert ask(job, count=1, cpu=16, pods=2).answer is DryRunAnswer.STARTS
 
 

@@ -4,6 +4,7 @@ import pytest
 
 from mcs.events import subjects
 from mcs.events.decisions import (
+    GroupChanged,
     PlacementRestated,
     PlacementWithdrawn,
     PodPlaced,
@@ -160,7 +161,7 @@ def test_a_stuck_group_member_is_not_moved_if_another_member_has_started(world):
     placed(world, proxy(group=group), proxy("u2", group=group))
     world.delegates("c2", "c1", delegate("u2.1", node="n1", phase=Phase.RUNNING))
 
-    assert stuck(world, "u1.1") == ()
+    assert [type(each) for each in stuck(world, "u1.1")] == [GroupChanged]
 
 
 REFUSED = 'failed calling webhook "gone.policy.example"'
