@@ -54,12 +54,16 @@ class LoggedDecisions:
         self.observed: set[str] = set()
         self.answered_s: dict[str, float] = {}
         self._violations = violations
+        # The sequence of each placement's decision, for as long as the log contains it.
+        self._sequences: dict[str, int] = {}
+        self._last_sequence = 0
 
     def on_message(
-        self, _message: StoredMessage, frame: DecisionFrame | ObservationFrame | None
+        self, message: StoredMessage, frame: DecisionFrame | ObservationFrame | None
     ) -> None:
         """Add the decisions or delegate reports of a newly stored message to the index."""
         if isinstance(frame, DecisionFrame):
+            self._check_ids(message.sequence, frame)
             for event in frame.events:
                 self._record_decision(event)
         elif frame is not None:
@@ -104,11 +108,20 @@ class LoggedDecisions:
         """Return all placements of a proxy, oldest first."""
         return [placed for placed in self.placed.values() if placed.uid == uid]
 
+    def _check_ids(self, sequence: int, frame: DecisionFrame) -> None:
+        # A sequence repeats if NATS has lost decisions. No scheduler can know their IDs then, and
+        # the agents that read them refuse to continue (I6).
+        if sequence <= self._last_sequence:
+            self._sequences = {id: at for id, at in self._sequences.items() if at < sequence}
+        self._last_sequence = sequence
+        for id in (event.placement for event in frame.events if isinstance(event, PodPlaced)):
+            if id in self._sequences:
+                self._violations.add("I1", f"the placement ID {id} was used again")
+            self._sequences[id] = sequence
+
     def _record_decision(self, event: Decision) -> None:
         match event:
             case PodPlaced():
-                if event.placement in self.placed:
-                    self._violations.add("I1", f"the placement ID {event.placement} was used again")
                 self.placed[event.placement] = event
                 self.answered_s.setdefault(event.uid, self._violations.now_s())
             case PodDeferred():
