@@ -108,6 +108,8 @@ def _start(host: str) -> None:
             )
         if _wait(lambda: is_responding(host) or child.poll() is not None, _START_TIMEOUT_S):  # noqa: B023
             if child.poll() is None:
+                # Without an exit code, Python warns about the daemon, and that fails the next test.
+                child.returncode = 0
                 return
         else:
             child.kill()
