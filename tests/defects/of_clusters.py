@@ -6,6 +6,7 @@ from mcs.agent.feedback.proxy_views import ProxyStateTracker
 from mcs.agent.virtual_nodes.controller import VirtualNodeController
 from mcs.kubernetes.observations import observe_proxy
 from mcs.lifecycle import delegate_reconciler, gate, proxy_reconciler, proxy_status
+from simulator.plan_generator import FIRST_FAILOVER_SEED
 from tests.defects.defect import Defect, Edit
 
 READ_SECRET = (
@@ -97,6 +98,7 @@ OF_CLUSTERS = (
                 "    if finish := _finish(latest):",
             ),
         ),
+        first_seed=FIRST_FAILOVER_SEED,
     ),
     Defect(
         "proxies of a lost cluster are deleted",

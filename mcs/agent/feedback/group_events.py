@@ -11,7 +11,7 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.events import Decision, Observation
-from mcs.events.decisions import GroupChanged
+from mcs.events.decisions import GroupChanged, PodPlaced
 from mcs.lifecycle.group_text import format_recovery
 from mcs.lifecycle.user_messages import MAX_MESSAGE, ProxyNotice
 from mcs.names import PodKey
@@ -53,6 +53,11 @@ class GroupStateReporter:
             key = f"{event.namespace}/{event.group}/{event.run}"
             self._changes[key] = stored.sequence, event
             self._queue.add(key)
+        elif isinstance(event, PodPlaced):
+            # A placed member loses its deferral, which has shown the command so far.
+            for key, (_, change) in self._changes.items():
+                if change.uid == event.uid:
+                    self._queue.add(key)
 
     async def _report(self, key: str) -> float | None:
         sequence, event = self._changes.pop(key, (0, None))

@@ -124,7 +124,9 @@ class GroupLifecycle:
         planned = self._plan_restart(group, since_ms) or _OVERDUE
         # In a busy fleet, the plan of a blocked group changes all the time. Limit those decisions.
         is_urgent = planned.state in EVICTING_STATES
-        if current is BLOCKED and planned != record.recovery:
+        # A stuck member shows the command only if the last decision has named that member.
+        is_hidden = not group.waiting and group.stuck and record.uid not in group.members.declared
+        if current is BLOCKED and (planned != record.recovery or is_hidden):
             is_due = is_urgent or self._is_late(group, record.changed_ms)
             return _OVERDUE if is_due else record.recovery
         return planned
