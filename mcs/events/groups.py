@@ -33,6 +33,7 @@ class Group(EventPart, frozen=True, kw_only=True):
         retries: How many more pods of the workload can be evicted, and are certain to be replaced.
         elastic: Whether the workload keeps working while members are missing, as Ray and Spark do.
         pinned: Whether the member's annotation names a cluster, which also binds its replacement.
+        succeeded: For a gang member without a node, the successes that its Job has counted.
     """
 
     name: str
@@ -50,6 +51,7 @@ class Group(EventPart, frozen=True, kw_only=True):
     retries: SinceSchema13[Count] = 0
     elastic: SinceSchema13[bool] = False
     pinned: SinceSchema13[bool] = False
+    succeeded: SinceSchema13[Count] = 0
 
     @property
     def owner_kind(self) -> str:

@@ -45,6 +45,7 @@ class _JobMember(NamedTuple):
     job: _JobKey
     metadata: Metadata
     group: Group
+    is_bound: bool
 
 
 class MemberJobTracker:
@@ -82,7 +83,7 @@ class MemberJobTracker:
             else:
                 self._queue.add(key)
             self._uids.setdefault(key, {})[uid] = None
-        self._members[uid] = _JobMember(key, pod.metadata, group)
+        self._members[uid] = _JobMember(key, pod.metadata, group, bool(pod.spec.node_name))
         return self._build_group(uid)
 
     def forget(self, uid: str) -> None:
@@ -101,7 +102,7 @@ class MemberJobTracker:
         await self._queue.run()
 
     def _build_group(self, uid: str) -> Group:
-        key, metadata, group = self._members[uid]
+        key, metadata, group, is_bound = self._members[uid]
         job, job_set = self._found.get(key, (None, None))
         if job is None:
             return group
@@ -109,6 +110,8 @@ class MemberJobTracker:
             # The scheduler stops waiting for further members as soon as this many pods exist.
             pods = min(job.spec.parallelism, job.spec.completions or MAX_GROUP_SIZE, MAX_GROUP_SIZE)
             group = msgspec.structs.replace(group, expected=pods)
+        if group.size > 1 and not is_bound:
+            group = msgspec.structs.replace(group, succeeded=min(job.status.succeeded, group.size))
         return msgspec.structs.replace(group, retries=count_job_retries(metadata, job, job_set))
 
     async def _poll(self, key: _JobKey) -> float | None:

@@ -441,7 +441,13 @@ def count_succeeded_members(state: State, gang: GroupKey) -> int:
     members = state.backlog.queue.groups[gang]
     ended = map(state.ledger.get_latest_placement, members.ended)
     recorded = sum(state.groups.count_successes(gang[:3], owner) for owner in members.owners)
-    return max(recorded, sum(each is None or each.has_succeeded for each in ended))
+    # A Job also knows the successes that predate an upgrade, and can count a terminating pod.
+    by_job = dict(
+        sorted((e.workload, e.succeeded) for e in members.declared.values() if e.succeeded)
+    )
+    return max(
+        recorded, sum(by_job.values()), sum(each is None or each.has_succeeded for each in ended)
+    )
 
 
 def _find_group_cluster(state: State, members: GroupMembers, active: Sequence[Placement]) -> str:

@@ -137,3 +137,12 @@ async def test_the_inferred_group_of_a_job_expects_the_pods_that_run_in_parallel
         group = await source.get_group_after(0)
 
     assert (group.name, group.size, group.expected) == ("Job/train", 1, 4)
+
+
+@pytest.mark.parametrize(("is_local", "expected"), [(False, 1), (True, 0)])
+async def test_only_a_member_without_a_node_reports_the_successes_of_its_job(is_local, expected):
+    source = Source()
+    await source.add_member("a", await source.create_owner(completions=2), is_local=is_local)
+    await source.cluster.patch(JOBS, "train", {"status": {"succeeded": 1}}, namespace="default")
+    async with source.running():
+        assert (await source.get_group_after(0)).succeeded == expected

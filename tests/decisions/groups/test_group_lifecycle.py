@@ -262,6 +262,16 @@ def test_members_that_succeeded_still_count_after_their_deletion(failed):
     assert world.place() == all_in("c2", failed.replace("a", "b"))
 
 
+def test_the_successes_that_only_the_job_knows_count_too():
+    world = GangWorld(0, 4)
+    world.create("b2 b3", "Job/a", group={**JOB["group"], "succeeded": 1})
+    assert world.place() == {}
+
+    world.create("b2 b3", "Job/a", group={**JOB["group"], "succeeded": 2})
+
+    assert world.place() == all_in("c2", "b2 b3")
+
+
 def test_the_successes_of_another_job_do_not_count():
     world = start(JOB)
     world.report("a0 a1 a2 a3", Phase.SUCCEEDED)
