@@ -23,6 +23,7 @@ from mcs.decisions.groups.group_states import (
     MOVING,
     RESTARTING,
     GroupView,
+    can_replace_all,
     classify_group,
 )
 from mcs.decisions.groups.restart_planner import RestartPlanner, add_obstacle, check_replacements
@@ -42,6 +43,8 @@ _LONGEST_REVIEW_S: Final = 32
 _MEMBERS_PER_REVIEW: Final = 8
 _HOLD_MS: Final = 2000
 """The time that an agent gets to hold the waiting members, before evictions free local nodes."""
+_RECOUNT_MS: Final = 5000
+"""The time within which an agent reports the retries that a Job has left after losing a pod."""
 
 _OVERDUE: Final = GroupRecovery(state=DEGRADED, is_overdue=True)
 
@@ -149,8 +152,10 @@ class GroupLifecycle:
         elif not group.runs_in_part and len(group.active) >= record.size:
             return None
         recovery = self._note_denied_evictions(group, record)
-        # A Job can use up its retries while the evictions are denied.
-        if recovery.obstacle and check_replacements(recovery, group, group.leaving):
+        # A Job can use up its retries before the first eviction, or while the evictions are denied.
+        is_pending = recovery.obstacle or record.since_ms == record.changed_ms
+        running = [each for each in group.leaving if each.is_immovable]
+        if is_pending and check_replacements(recovery, group, running):
             return None
         return recovery
 
@@ -191,8 +196,11 @@ class GroupLifecycle:
         """Return the old members whose turn it is to be evicted."""
         old = [each for each in group.leaving if each.is_immovable]
         if record.recovery.state is RESTARTING:
-            is_early = self._state.elapsed_ms - record.changed_ms < _HOLD_MS
-            return [] if is_early and any(each.may_wait_locally for each in group.waiting) else old
+            delay_ms = _HOLD_MS if any(each.may_wait_locally for each in group.waiting) else 0
+            # A Job may not have counted the lost members yet, which matters if it has few retries.
+            if not can_replace_all(group.members):
+                delay_ms = _RECOUNT_MS
+            return [] if self._state.elapsed_ms - record.changed_ms < delay_ms else old
         if idle := [each for each in old if not each.started]:
             return idle
         # The old members keep serving until the new cluster has shown that it can run the group.

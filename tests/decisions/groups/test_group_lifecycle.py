@@ -108,6 +108,16 @@ def test_ready_replicas_keep_serving_while_the_first_new_replica_warms_up():
     assert wait_for_evictions(world, 100) == ["a0"]
 
 
+@pytest.mark.parametrize(("recounted", "evicted"), [(2, []), (3, ["a0", "a1", "a2"])])
+def test_a_job_with_few_retries_counts_its_lost_pods_before_any_eviction(recounted, evicted):
+    world = lose_node({**JOB, "group": {"workload": "job/a", "retries": 3}})
+    assert wait_for_evictions(world, 61) == []
+
+    world.create("b3", "Job/a", group={"workload": "job/a", "retries": recounted})
+
+    assert wait_for_evictions(world, 3) == evicted
+
+
 def test_restarts_can_be_turned_off():
     world = lose_node(JOB, restart_after_s=0)
 
