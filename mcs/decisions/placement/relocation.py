@@ -93,6 +93,9 @@ def relocate_stuck_pods(
             )
         if not destination:
             unmovable.add(key)
+            if state.features.group_recovery and _only_stays_together(state, proxy):
+                # Such a group moves for any one member, and another member may be smaller.
+                done.difference_update(each.uid for each in moving)
             continue
         events = _build_withdrawals(state, moving, destination)
         if events and not budget.try_add_all_decisions(events):
