@@ -29,7 +29,7 @@ from mcs.events.decisions import (
 )
 from mcs.names import VIRTUAL_NODE_PREFIX
 from mcs.projections.backoff import NodePoolBackoffKey
-from mcs.projections.failed_attempts import back_off_from_target, record_revocation
+from mcs.projections.failed_attempts import back_off_from_target, record_revocation, reopen_source
 from mcs.projections.failed_gangs import record_gang_failure
 from mcs.projections.group_records import GroupRecordsDump
 from mcs.projections.groups import GroupMembers
@@ -138,6 +138,9 @@ def _change_group(state: ProjectionTables, event: GroupChanged, sequence: int) -
     members = state.backlog.queue.groups.get(key) or GroupMembers()
     size = len(members.waiting) + len(members.list_active_placements(state.ledger))
     state.groups.apply(event, sequence, size, state.elapsed_ms)
+    if event.recovery is not None:
+        for uid in list(members.declared):
+            reopen_source(state, uid)
     # The waiting members need a new deferral, which shows the group's new state to their users.
     for *_, uid in list(members.waiting):
         state.backlog.forget_waiting_reasons(uid)

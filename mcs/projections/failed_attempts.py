@@ -55,6 +55,15 @@ def back_off_from_target(state: ProjectionTables, placement: Placement) -> None:
     state.back_off(key, placement.problem)
 
 
+def reopen_source(state: ProjectionTables, uid: str) -> None:
+    """End a group member's permanent back-off from its source, so the group can restart there."""
+    proxy = state.backlog.proxies[uid]
+    backoff = proxy.backoff.get(proxy.source)
+    if backoff is not None and backoff.is_permanent and proxy.can_run_locally:
+        backoff.until_ms, backoff.wait_ms = state.elapsed_ms, state.policy.backoff_s * 1000
+        state.backlog.refresh_phase_and_indexes(uid)
+
+
 def _is_retry_useless(proxy: Proxy, placement: Placement) -> bool:
     """Return whether another placement in the same cluster could not help the pod."""
     if placement.runs_locally:
