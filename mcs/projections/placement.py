@@ -137,6 +137,11 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         return self.runs_locally and self.seen is not None and bool(self.seen.node)
 
     @property
+    def current_node(self) -> str:
+        """The node to which the delegate is bound, or else the node that was chosen for it."""
+        return (self.seen.node if self.seen is not None else "") or self.node
+
+    @property
     def is_immovable(self) -> bool:
         """Whether the pod can no longer be withdrawn to try another cluster."""
         return self.started or self.is_bound_locally

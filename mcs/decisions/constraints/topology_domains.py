@@ -49,7 +49,7 @@ def locate_replica(state: State, proxy: Proxy) -> Replica | None:
     live = state.ledger.get_live_placement(proxy.uid)
     if live is None or not live.holds_capacity:
         return None
-    node = (live.seen.node if live.seen is not None else "") or live.node
+    node = live.current_node
     stays = live.started or (live.should_delegate_run and not live.is_delegate_stuck)
     return Replica(live.target, node, stays, deleting or live.deleting)
 

@@ -200,7 +200,7 @@ def list_taken_nodes(
 ) -> list[tuple[str, NodeChoice]]:
     """Return the `Group.conflict` and the node of each placed member."""
     return [
-        (members.declared[each.uid].conflict, NodeChoice(each.target, each.seen.node or each.node))
+        (members.declared[each.uid].conflict, NodeChoice(each.target, each.current_node))
         for each in active
         if each.seen is not None
     ]

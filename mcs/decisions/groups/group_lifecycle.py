@@ -25,8 +25,9 @@ from mcs.decisions.groups.group_states import (
     GroupView,
     can_replace_all,
     classify_group,
+    find_irreplaceable,
 )
-from mcs.decisions.groups.restart_planner import RestartPlanner, add_obstacle, check_replacements
+from mcs.decisions.groups.restart_planner import RestartPlanner, add_obstacle
 from mcs.decisions.queue.reviews import get_review_window
 from mcs.events.decisions import Decision, GroupChanged, PlacementWithdrawn
 from mcs.events.groups import GangFailure, Group, GroupObstacle, GroupRecovery
@@ -154,8 +155,8 @@ class GroupLifecycle:
         recovery = self._note_denied_evictions(group, record)
         # A Job can use up its retries before the first eviction, or while the evictions are denied.
         is_pending = recovery.obstacle or record.since_ms == record.changed_ms
-        running = [each for each in group.leaving if each.is_immovable]
-        if is_pending and check_replacements(recovery, group, running):
+        running = [each.uid for each in group.leaving if each.is_immovable]
+        if is_pending and find_irreplaceable(group.members, running):
             return None
         return recovery
 

@@ -181,7 +181,7 @@ class RestartPlanner:
         leaving = [
             (
                 backlog.queue.compute_equivalence_class(proxy),
-                NodeChoice(each.target, (each.seen.node if each.seen else "") or each.node),
+                NodeChoice(each.target, each.current_node),
             )
             for each in group.active
             if each.target != cluster and (proxy := backlog.proxies[each.uid]).constraints.topology

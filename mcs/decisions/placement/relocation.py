@@ -129,7 +129,7 @@ def _find_destination(
     leaving = [
         (
             queue.compute_equivalence_class(proxies[each.uid]),
-            NodeChoice(each.target, (each.seen.node if each.seen else "") or each.node),
+            NodeChoice(each.target, each.current_node),
         )
         for each in moving
     ]
