@@ -47,7 +47,8 @@ def classify_change(view: ProxyView, step: ShowWaitReason) -> MessageChange:
     if (deferred := view.deferred) is not None and deferred.recovery is not None:
         pod = view.proxy.metadata
         if format_recovery(deferred.recovery, pod.namespace, pod.name) not in shown:
-            # A group can have thousands of waiting members, so most stay within the rate limit.
+            # Only the pod that the deferral names is updated at once. Updates of the other members
+            # are rate-limited, because a group can have thousands of waiting members.
             return MessageChange.NEW_STATE if deferred.uid == pod.uid else MessageChange.GROUP_STATE
     for cluster, verdict in view.deferred.reasons.items() if view.deferred else ():
         if isinstance(verdict, Excluded) and verdict.reason in _RESTARTING:

@@ -109,8 +109,9 @@ class LoggedDecisions:
         return [placed for placed in self.placed.values() if placed.uid == uid]
 
     def _check_ids(self, sequence: int, frame: DecisionFrame) -> None:
-        # A sequence repeats if NATS has lost decisions. No scheduler can know their IDs then, and
-        # the agents that read them refuse to continue (I6).
+        # NATS reuses sequence numbers after it has lost decisions. A restarted scheduler cannot
+        # know the lost placement IDs, so it may repeat them. Agents that had read the lost
+        # decisions refuse to continue (I6).
         if sequence <= self._last_sequence:
             self._sequences = {id: at for id, at in self._sequences.items() if at < sequence}
         self._last_sequence = sequence

@@ -277,7 +277,7 @@ class DeploymentController(Controller):
 
     def __init__(self, world: World, spec: GroupWorkload) -> None:
         super().__init__(world, spec)
-        # This holds the desired number of pods of each revision's ReplicaSet.
+        # The replica count of each ReplicaSet, indexed by revision.
         self._scales = [spec.replicas]
 
     def update(self, item: UpdateGroup) -> None:

@@ -126,9 +126,11 @@ class GroupLifecycle:
         if not self._is_late(group, since_ms):
             return record.recovery
         planned = self._plan_restart(group, since_ms) or _OVERDUE
-        # In a busy fleet, the plan of a blocked group changes all the time. Limit those decisions.
+        # In a busy fleet, the cluster that fits a blocked group changes all the time. Record at
+        # most one such change per time limit, unless the group can now restart.
         is_urgent = planned.state in EVICTING_STATES
-        # A stuck member shows the command only if the last decision has named that member.
+        # The agent shows the restart command in an Event on the pod that the last decision names.
+        # If that pod is gone, a new decision must name another pod.
         is_hidden = not group.waiting and group.stuck and record.uid not in group.members.declared
         if current is BLOCKED and (planned != record.recovery or is_hidden):
             is_due = is_urgent or self._is_late(group, record.changed_ms)
@@ -198,7 +200,8 @@ class GroupLifecycle:
         old = [each for each in group.leaving if each.is_immovable]
         if record.recovery.state is RESTARTING:
             delay_ms = _HOLD_MS if any(each.may_wait_locally for each in group.waiting) else 0
-            # A Job may not have counted the lost members yet, which matters if it has few retries.
+            # A Job's failure count lags behind the loss of a pod. If few retries are left, wait for
+            # the current count, so that the evictions cannot exceed the Job's `backoffLimit`.
             if not can_replace_all(group.members):
                 delay_ms = _RECOUNT_MS
             return [] if self._state.elapsed_ms - record.changed_ms < delay_ms else old

@@ -111,7 +111,7 @@ class GroupView:
 
     @property
     def is_half_moved(self) -> bool:
-        """Whether an abandoned move has left the members in several clusters."""
+        """Whether the group is split because its move to another cluster has timed out."""
         if self.record is None or self.members.may_span_clusters or not self.is_replicated:
             return False
         declared = self.members.declared

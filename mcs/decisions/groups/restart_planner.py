@@ -112,7 +112,7 @@ class RestartPlanner:
         if group.is_below_size:
             return False
         if any(each.elastic for each in group.members.declared.values()):
-            # A leader has nothing to lose if its workers could never join it.
+            # A lone leader, such as a Ray head, is idle if its cluster is too small for workers.
             is_alone = sum(each.started for each in group.active) == 1
             return not (is_alone and self._find_larger_cluster(group))
         return not group.members.is_inferred

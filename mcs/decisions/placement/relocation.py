@@ -94,7 +94,7 @@ def relocate_stuck_pods(
         if not destination:
             unmovable.add(key)
             if state.features.group_recovery and _only_stays_together(state, proxy):
-                # Such a group moves for any one member, and another member may be smaller.
+                # A group of size 1 moves if any member fits elsewhere, so try the other members.
                 done.difference_update(each.uid for each in moving)
             continue
         events = _build_withdrawals(state, moving, destination)

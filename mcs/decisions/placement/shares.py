@@ -51,8 +51,8 @@ class NamespaceShares:
         # The summed requests of the postponed pods, and of the pods that were placed before them
         # although they are further back in the queue.
         self._demand: Counter[str] = Counter()
-        # A class can use its request times the number of its pods that fit. For each resource,
-        # this is the smallest such amount among the postponed classes.
+        # For each resource, this is the least capacity that any postponed class could use. The
+        # usable capacity of a class is one pod's request multiplied by the number of pods that fit.
         self._room: dict[str, int] = {}
 
     def charge(self, pods: EquivalenceClass, size: int) -> None:

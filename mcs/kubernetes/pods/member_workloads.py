@@ -29,7 +29,7 @@ _RAY_SUBMITTER: Final = "ray-job-submitter"
 
 
 def add_workload(group: Group | None, pod: Pod, spec: Json) -> Group | None:
-    """Return a member's group with the facts about its workload that the pod itself shows.
+    """Return `group` with its workload fields filled in from the pod's owner, labels and spec.
 
     `retries` stays 0 for the pod of a Job, because only the Job shows how many retries are left.
     `spec` is the complete spec of the pod, or is empty if the agent no longer has it.
