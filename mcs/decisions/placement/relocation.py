@@ -93,8 +93,8 @@ def relocate_stuck_pods(
             )
         if not destination:
             unmovable.add(key)
-            if state.features.group_recovery and _only_stays_together(state, proxy):
-                # A group of size 1 moves if any member fits elsewhere, so try the other members.
+            if _only_stays_together(state, proxy) and _is_outdated(state, proxy):
+                # An updated member may fit elsewhere, which is enough to move a group of size 1.
                 done.difference_update(each.uid for each in moving)
             continue
         events = _build_withdrawals(state, moving, destination)
@@ -167,6 +167,12 @@ def _only_stays_together(state: State, proxy: Proxy) -> bool:
     if proxy.group is None or not state.features.group_runs:
         return False
     return state.backlog.queue.groups[proxy.group_key].size == 1
+
+
+def _is_outdated(state: State, member: Proxy) -> bool:
+    """Return whether a rollout is going to replace a member of a group."""
+    members = state.backlog.queue.groups[member.group_key]
+    return state.features.group_recovery and member.uid in members.find_outdated()
 
 
 def _may_try_source(state: State, evaluator: Evaluator, proxy: Proxy, placement: Placement) -> bool:
