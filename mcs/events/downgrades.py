@@ -139,6 +139,7 @@ DOWNGRADES: Final[dict[int, Callable[[Observation], tuple[Observation, ...]]]] =
     9: partial(_strip_added_fields, 9),
     10: partial(_strip_added_fields, 10),
     13: partial(_strip_added_fields, 13),
+    14: partial(_strip_added_fields, 14),
 }
 """For each schema version, the function that converts its events to the previous version.
 
