@@ -146,6 +146,7 @@ nav:
       - reference/annotations.md
       - reference/helm-values.md
       - reference/settings.md
+      - reference/scheduling-rules.md
       - reference/metrics.md
       - reference/checks.md
       - reference/events.md
