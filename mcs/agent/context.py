@@ -7,6 +7,7 @@ from typing import Any
 
 from mcs.agent.fenced_cluster import LeaderOnlyWriteClient
 from mcs.agent.leader_election import LeaderElector
+from mcs.agent.local_wait.holds import HoldVerifier
 from mcs.agent.observer.namespace_preferences import NamespacePreferences
 from mcs.agent.observer.observer import ClusterObserver
 from mcs.agent.observer.publisher import ObservationPublisher
@@ -42,6 +43,7 @@ class AgentContext:
         streams: Encrypted HTTP exchanges with other agents, such as `kubectl logs`.
         servers: Opens ports for virtual nodes and the gateway. None if API servers cannot reach
             this process.
+        holds: The verified holds of this source's pods. `LocalWaitController` runs it.
         placements: The placements in this cluster. None if the cluster is not a target.
     """
 
@@ -73,6 +75,7 @@ class AgentContext:
         self.publisher = publisher
         self.recorder = EventRecorder(self.cluster, clock)
         self.nodes = NodeInformer(self.cluster, self.keys, clock)
+        self.holds = HoldVerifier(self.cluster, clock, self.keys)
         self.switch = OffSwitch(settings.lease.namespace, self.keys)
         self.namespaces = NamespaceInformer(self.cluster, clock, self.switch.on_namespace)
         self.pods = PodInformer(

@@ -40,6 +40,11 @@ class PodStateWriter:
         patch = gate.build_hold_patch(pod, placement, self._keys, replace_gate=replace_gate)
         await patch_pod(self._cluster, pod, patch)
 
+    async def requeue(self, pod: Pod) -> None:
+        """Turn a local pod that has a hold and no node into a held proxy."""
+        self._check(pod, PodAction.REQUEUE)
+        await patch_pod(self._cluster, pod, gate.build_requeue_patch(pod, self._keys))
+
     async def end_hold(self, pod: Pod, *, keep_finalizer: bool) -> None:
         """Remove the hold label of a pod that cannot be bound anymore."""
         self._check(pod, PodAction.END_HOLD)

@@ -93,21 +93,26 @@ def build_wait_locally_patch(pod: Pod, keys: Keys) -> Json:
 
 
 def build_hold_patch(pod: Pod, placement: str, keys: Keys, *, replace_gate: bool = False) -> Json:
-    """Return the patch that holds a pod for a placement, and adds the finalizer of mcs.
+    """Return the patch that holds a pod for a placement, and gives a proxy the finalizer of mcs.
 
-    `placement` is "" if the pod has none. A local pod becomes a proxy again. With `replace_gate`,
-    the patch also removes the scheduling gate.
+    `placement` is "" if the pod has none. With `replace_gate`, the patch also removes the
+    scheduling gate.
     """
     hold = placement or format_placement_id(pod.metadata.uid, 0)
     metadata: Json = {**_get_preconditions(pod), "labels": {keys.hold_label: hold}}
-    if not has_finalizer(pod, keys):
+    if not has_finalizer(pod, keys) and get_pod_state(pod, keys) is not PodState.PLACED_LOCALLY:
         metadata["finalizers"] = [keys.proxy_finalizer]
-    mark = _build_waiting_mark(pod, keys)
     if replace_gate:
+        mark = _build_waiting_mark(pod, keys)
         return {"metadata": {**metadata, "annotations": mark}, "spec": _REMOVE_GATE}
-    if get_pod_state(pod, keys) is PodState.PLACED_LOCALLY:
-        metadata["annotations"] = {**mark, keys.delegate_name_annotation: None}
     return {"metadata": metadata}
+
+
+def build_requeue_patch(pod: Pod, keys: Keys) -> Json:
+    """Return the patch that turns a local pod into a proxy, and keeps the pod's hold."""
+    annotations = {**_build_waiting_mark(pod, keys), keys.delegate_name_annotation: None}
+    marks = {"annotations": annotations, "finalizers": [keys.proxy_finalizer]}
+    return {"metadata": {**_get_preconditions(pod), **marks}}
 
 
 def build_end_hold_patch(pod: Pod, keys: Keys, *, keep_finalizer: bool) -> Json:

@@ -21,6 +21,7 @@ class PodAction(StrEnum):
     WAIT_LOCALLY = "let wait"
     HOLD = "hold"
     REPLACE_GATE = "replace gate"
+    REQUEUE = "requeue"
     END_HOLD = "end hold"
     RUN_LOCALLY = "run locally"
     PREPARE_BINDING = "prepare"
@@ -65,7 +66,10 @@ TRANSITIONS: Final = (
     Transition({DELEGATING}, PodAction.BIND, REMOTE, _STARTED),
     Transition({BOUND_LOCALLY}, PodAction.RUN_LOCALLY, LOCAL, "The binding is in the log."),
     Transition({PLACED_LOCALLY}, PodAction.WAIT_LOCALLY, WAITING, "The pod is stuck."),
-    Transition({PLACED_LOCALLY}, PodAction.HOLD, HELD, "A member of a declared group is stuck."),
+    Transition({PLACED_LOCALLY}, PodAction.HOLD, None, "A member of a declared group is stuck."),
+    Transition(
+        {PLACED_LOCALLY}, PodAction.REQUEUE, HELD, "The hold of a stuck group member works."
+    ),
     Transition({PLACED_LOCALLY}, PodAction.BIND, REMOTE, "An older scheduler moves a stuck pod."),
     Transition({GATED, HELD}, PodAction.HOLD, None, "A new placement needs its own hold."),
     # This request does not depend on the pod's version, so it can arrive after a binding.
@@ -75,7 +79,7 @@ TRANSITIONS: Final = (
         None,
         "A binding follows.",
     ),
-    Transition(PROXY_STATES - {HELD}, PodAction.END_HOLD, None, "The pod needs no node anymore."),
+    Transition({*PodState} - {ORDINARY, HELD}, PodAction.END_HOLD, None, "No hold is needed."),
     Transition({*PodState}, PodAction.RELEASE, None, "No delegate needs the finalizer anymore."),
     Transition({*PodState}, PodAction.SHOW_STATUS, None, "The pod's status is out of date."),
     Transition(

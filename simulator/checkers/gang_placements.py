@@ -13,9 +13,6 @@ The recovery of a gang (I16) needs these exceptions:
 - After the decision to move a gang, its members go to the new cluster one by one.
 - If a running gang is overdue, all of its waiting members may join it, even if they are too few.
 
-A source can bind a withdrawn local member just before its hold takes effect. The scheduler has to
-record that Binding, and must then place the other members or begin the gang's recovery at once.
-
 An inferred group is not a gang, and `placement_rules` checks it instead.
 """
 
@@ -23,7 +20,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final
 
 from mcs.events.decisions import ClusterRemoved, Decision, PodPlaced
 from mcs.events.frames import ObservationFrame
@@ -34,18 +30,13 @@ from simulator.checkers.group_transitions import GangKey, GroupTransitionChecker
 from simulator.checkers.reference_state import ReferenceState
 from simulator.checkers.violations import Violations
 
-CYCLES_TO_RECOVER: Final = 5
-"""The number of cycles within which the scheduler must react to the Binding of a single member."""
-
 
 class GangPlacementChecker:
     """A checker that detects gangs that are placed partially or in too many clusters.
 
     It must receive every accepted observation frame, and every cycle before `plain` folds that
-    cycle.
-    `plain` provides the cluster of each live placement. `causes` knows which proxies were deleted,
-    and
-    which may already have run.
+    cycle. `plain` provides the cluster of each live placement. `causes` records which proxies were
+    deleted, and which may already have run.
     """
 
     def __init__(self, plain: ReferenceState, causes: CauseChecker, violations: Violations) -> None:
@@ -55,8 +46,6 @@ class GangPlacementChecker:
         self._stopped: set[str] = set()
         self._succeeded: set[str] = set()
         self.transitions = GroupTransitionChecker(violations)
-        # The cycle that recorded the Binding of each withdrawn member whose gang has not recovered.
-        self._escaped: dict[str, int] = {}
         # The members of earlier runs.
         self._superseded: set[str] = set()
         # For each member, the first member that was created after the gang last had no running pod.
@@ -84,15 +73,10 @@ class GangPlacementChecker:
 
     def decide(self, cycle: int, events: Sequence[Decision]) -> None:
         """Check each gang that a cycle places members of."""
-        self._check_escaped_members(cycle)
         placing: dict[GangKey, dict[str, str]] = defaultdict(dict)
         for event in events:
             if isinstance(event, PodPlaced) and event.uid in self._members:
-                previous = self._plain.placed.get(self._causes.get_last_placement(event.uid))
-                if event.already_bound and previous is not None and previous.in_place:
-                    self._escaped[event.uid] = cycle
-                else:
-                    placing[self._members[event.uid][0]][event.uid] = event.target
+                placing[self._members[event.uid][0]][event.uid] = event.target
         for name, targets in placing.items():
             for problem in self._find_problems(name, targets):
                 text = f"cycle {cycle} places {len(targets)} of group {'/'.join(name)}: {problem}"
@@ -104,16 +88,6 @@ class GangPlacementChecker:
                 gone = [uid for uid, (name, _) in self._members.items() if name[0] == event.cluster]
                 for uid in gone:
                     del self._members[uid]
-
-    def _check_escaped_members(self, cycle: int) -> None:
-        for uid in [uid for uid, at in self._escaped.items() if cycle > at + CYCLES_TO_RECOVER]:
-            del self._escaped[uid]
-            name = self._members[uid][0] if uid in self._members else ("", "", "")
-            members = self._list_members(name)
-            is_alone = uid in self._find_running(members) and not all(map(self._is_placed, members))
-            if is_alone and not self.transitions.list_recoveries(name):
-                text = f"a source bound a member of group {'/'.join(name)}, which does not recover"
-                self._violations.add("I5", text)
 
     def _add_member(self, name: GangKey, uid: str, owner: str) -> None:
         earlier = self._list_members(name)

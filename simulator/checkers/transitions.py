@@ -97,6 +97,8 @@ class TransitionChecker:
         if new_hold and new_hold != old_hold:
             keeps_gates = old.spec.scheduling_gates == new.spec.scheduling_gates
             return PodAction.HOLD if keeps_gates else PodAction.REPLACE_GATE
+        if old_hold and find_local_placement(old, keys):
+            return PodAction.END_HOLD if find_local_placement(new, keys) else PodAction.REQUEUE
         if finalizers > 0 or (not finalizers and old.spec.tolerations != new.spec.tolerations):
             return PodAction.PREPARE_BINDING
         if not (old.spec.node_name or old.metadata.deletion_timestamp or get_phase(old).ended):

@@ -12,7 +12,7 @@ import json
 import pytest
 
 from mcs.adapters.kubernetes.cluster import connect
-from mcs.agent.executor.local_pods import apply_or_cancel_local_pod_move
+from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
@@ -107,7 +107,7 @@ class Source:
                 placement = format_placement_id(found.metadata.uid, 1)
                 found = await patch_pod(agent, found, build_run_local_patch(found, placement, KEYS))
             if phase == "left":
-                await apply_or_cancel_local_pod_move(agent, KEYS, found, "mcs-c2")
+                await PodStateWriter(agent, KEYS).bind_instead_of_holding(found, "mcs-c2")
         finally:
             await agent.close()
         return place

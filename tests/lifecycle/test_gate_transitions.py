@@ -36,7 +36,7 @@ def test_a_waiting_pod_has_neither_a_hold_nor_the_finalizer(state):
     assert patch["metadata"]["resourceVersion"] == "7"
 
 
-@pytest.mark.parametrize("state", [GATED, WAITING, HELD, PLACED_LOCALLY])
+@pytest.mark.parametrize("state", [GATED, WAITING, HELD])
 @pytest.mark.parametrize(("placement", "hold"), [("", "u.0"), ("u.2", "u.2")])
 def test_a_held_pod_has_the_finalizer(state, placement, hold):
     pod = build_pod_in_state(state)
@@ -44,6 +44,14 @@ def test_a_held_pod_has_the_finalizer(state, placement, hold):
 
     assert get_marks(apply(pod, patch)) == (HELD, hold, True)
     assert patch["metadata"]["resourceVersion"] == "7"
+
+
+def test_a_local_pod_gets_its_hold_before_it_becomes_a_proxy():
+    pod = build_pod_in_state(PLACED_LOCALLY)
+    pod = apply(pod, gate.build_hold_patch(pod, "", KEYS))
+    assert get_marks(pod) == (PLACED_LOCALLY, "u.0", False)
+
+    assert get_marks(apply(pod, gate.build_requeue_patch(pod, KEYS))) == (HELD, "u.0", True)
 
 
 @pytest.mark.parametrize("keep", [True, False])

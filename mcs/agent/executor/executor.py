@@ -27,7 +27,7 @@ from mcs.agent.executor.creations import (
 )
 from mcs.agent.executor.delays import CreationDelayTracker
 from mcs.agent.executor.gang_gates import GangGateOpener
-from mcs.agent.executor.local_pods import apply_or_cancel_local_pod_move
+from mcs.agent.executor.local_pods import LocalPodMover
 from mcs.agent.executor.retention import EndedPlacementPruner, has_placement_ended
 from mcs.agent.executor.updates import DelegateUpdater
 from mcs.errors import ClusterError, Conflict, NotFound
@@ -95,7 +95,7 @@ class PlacementExecutor:
         self._delays = CreationDelayTracker(clock)
         self._blockers = DelegateBlockerReporter(context)
         self._gang_gates = GangGateOpener(context.cluster, self._queue.add)
-        self._keys = context.keys
+        self._local_pods = LocalPodMover(context)
         self._updates = DelegateUpdater(context, creator.manifests, creator.copies, creator.limits)
         # The placements whose delegate the watch has reported as deleted. The observer publishes
         # these deletions, so the executor does not.
@@ -262,12 +262,11 @@ class PlacementExecutor:
                 return await self._creator.verify_delegate_exists(placement) if unseen else None
             case ReturnToQueue() | BindToVirtualNode() | NoActionNeeded():
                 del self._waiting[id]
-                if pod is not None and await self._gang_gates.open_gate(placement, pod):
-                    # The pod watch reports the change, which causes another reconciliation.
-                    return None
-                if pod is None or pod.metadata.uid != placement.uid:
+                if pod is not None and pod.metadata.uid == placement.uid:
+                    return await self._local_pods.apply(pod, step)
+                # The pod watch reports an opened gate, which causes another reconciliation.
+                if pod is None or not await self._gang_gates.open_gate(placement, pod):
                     return await self._update_or_forget(placement, pod)
-                await apply_or_cancel_local_pod_move(self._cluster, self._keys, pod, step)
             case _:
                 assert_never(step)
         return None

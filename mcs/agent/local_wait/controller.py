@@ -16,9 +16,9 @@ from typing import Final, assert_never
 
 import msgspec
 
+from mcs.admission.hold_policy import HOLD_POLICY
 from mcs.agent.context import AgentContext
 from mcs.agent.feedback.feedback import ProxyFeedbackController
-from mcs.agent.local_wait.holds import HoldVerifier
 from mcs.agent.local_wait.scheduler_activity import SchedulerActivityMonitor
 from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.errors import Conflict, NotFound
@@ -94,7 +94,7 @@ class LocalWaitController:
         self._feedback = feedback
         self._reporter = context.observer.proxies
         self._pods, self._keys, self._clock = context.pods, context.keys, context.clock
-        self._holds = HoldVerifier(context.cluster, context.clock, context.keys)
+        self._holds = context.holds
         self._queue = WorkQueue(
             self._reconcile,
             self._clock,
@@ -136,6 +136,9 @@ class LocalWaitController:
 
     def _on_pod(self, event: PodEvent) -> None:
         uid, pod = event.pod.metadata.uid, event.after
+        if event.role is PodRole.LOCAL and pod is not None and find_hold(pod, self._keys):
+            # `LocalPodMover` is verifying this hold.
+            return
         if event.role is not PodRole.PROXY or pod is None:
             self._forget(uid)
             return
@@ -195,7 +198,7 @@ class LocalWaitController:
             case VerifyHold():
                 assert latest is not None, "a hold is verified for a placement"
                 node = format_virtual_node_name(latest.target)
-                return await self._holds.verify(pod, step.hold, node)
+                return await self._verify_hold(pod, step.hold, node)
             case WaitLocally() | HoldPod(replace_gate=True) if not is_supported:
                 return UNGATE_AFTER_S
             case WaitLocally() | HoldPod() | EndHold():
@@ -206,6 +209,19 @@ class LocalWaitController:
                 assert_never(step)
         _logger.debug("proxy %s: %s", get_pod_key(pod), step, extra=get_proxy_log_fields(pod))
         return None
+
+    async def _verify_hold(self, pod: Pod, hold: str, virtual_node: str) -> float | None:
+        """Verify a hold, or else bind the pod to a virtual node, so that it cannot run here."""
+        delay_s = await self._holds.verify(pod, hold, virtual_node)
+        if self._holds.is_ineffective(pod.metadata.uid):
+            _logger.warning(
+                "pod %s cannot be held, because the admission policy %s is missing or the hold "
+                "list of the namespace is outdated, so the pod is bound to %s and can try no other "
+                "cluster; apply the output of `mcs manifests agent`",
+                *(get_pod_key(pod), HOLD_POLICY, virtual_node),
+            )
+            await self._writer.bind_instead_of_holding(pod, virtual_node)
+        return delay_s
 
     async def _patch(
         self, pod: Pod, step: WaitLocally | HoldPod | EndHold, record: _WaitRecord

@@ -14,28 +14,23 @@ The namespace controller of Kubernetes waits for the same reason before it empti
 
 from __future__ import annotations
 
-import logging
 from dataclasses import dataclass
 from typing import Final
 
-from mcs.admission.hold_policy import HOLD_MESSAGE, HOLD_POLICY
+from mcs.admission.hold_policy import HOLD_MESSAGE
 from mcs.agent.local_wait.hold_lists import HoldListController
-from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.errors import Conflict, Forbidden
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
 from mcs.kubernetes.pod_state import PodState, find_hold, get_pod_state
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
-from mcs.runtime.pod_writes import get_pod_key
 
 SETTLE_S: Final = 2.0
 # The delay between two dry runs.
 RETRY_S: Final = 0.25
 # If a hold has no effect for this long, a policy is missing or the hold list cannot be written.
 ENFORCEMENT_TIMEOUT_S: Final = 15.0
-
-_logger = logging.getLogger(__name__)
 
 
 @dataclass
@@ -67,6 +62,13 @@ class HoldVerifier:
         known = self._verifications.get(uid)
         return known is not None and known.hold == hold and known.is_complete
 
+    def is_ineffective(self, uid: str) -> bool:
+        """Return whether the API server has ignored the hold of a pod for too long."""
+        known = self._verifications.get(uid)
+        if known is None or known.is_complete or known.refused_s is not None:
+            return False
+        return self._clock.monotonic() - known.started_s >= ENFORCEMENT_TIMEOUT_S
+
     def forget(self, uid: str) -> None:
         """Forget the hold of a pod, before that hold is removed."""
         self._verifications.pop(uid, None)
@@ -94,8 +96,6 @@ class HoldVerifier:
             if is_durable and await self._is_binding_refused(pod, virtual_node):
                 known.refused_s = self._clock.monotonic()
                 return SETTLE_S
-            if now_s - known.started_s >= ENFORCEMENT_TIMEOUT_S:
-                await self._bind_instead(pod, virtual_node)
             return RETRY_S
         if (remaining_s := known.refused_s + SETTLE_S - now_s) > 0:
             return max(remaining_s, RETRY_S)
@@ -123,13 +123,3 @@ class HoldVerifier:
             # The pod was bound or deleted, which the pod watch will report.
             return False
         return False
-
-    async def _bind_instead(self, pod: Pod, virtual_node: str) -> None:
-        """Bind a pod to its target's virtual node, which also keeps the pod from running here."""
-        _logger.warning(
-            "pod %s cannot be held, because the admission policy %s is missing or the hold list "
-            "of the namespace is outdated, so the pod is bound to %s and can try no other cluster; "
-            "apply the output of `mcs manifests agent`",
-            *(get_pod_key(pod), HOLD_POLICY, virtual_node),
-        )
-        await PodStateWriter(self._cluster, self._keys).bind_instead_of_holding(pod, virtual_node)

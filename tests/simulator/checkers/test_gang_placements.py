@@ -7,7 +7,6 @@ from mcs.events import subjects
 from mcs.events.decisions import ClusterRemoved, GroupChanged
 from mcs.events.groups import Group, GroupRecovery, GroupState
 from mcs.events.observations import DelegateRejected, ResyncStarted
-from simulator.checkers.gang_placements import CYCLES_TO_RECOVER
 from tests.log_builder import deleted, node, proxy
 from tests.simulator.checkers.checked_world import CheckedWorld
 from tests.simulator.checkers.placements import placed
@@ -162,15 +161,12 @@ def test_only_a_moving_gang_may_place_a_member_in_its_next_cluster(state, found)
     assert len(world.gang_violations()) == found
 
 
-@pytest.mark.parametrize("recovers", [False, True])
-def test_a_gang_must_recover_after_its_source_has_bound_a_withdrawn_member(recovers):
+def test_a_source_must_not_bind_a_member_whose_placement_has_ended():
     world = GangWorld(member("u1"), member("u2"))
     events = placed("u1", "c1"), placed("u2", "c1")
     world.decide(*(replace(each, delegate=each.name) for each in events))
     world.reject("u1", "c1")
     world.reject("u2", "c1")
     world.decide(replace(placed("u1", "c1"), placement="u1.2", already_bound=True))
-    for _ in range(CYCLES_TO_RECOVER + 1):
-        world.change(GroupRecovery(state=GroupState.DEGRADED) if recovers else None)
 
-    assert len(world.gang_violations()) == (not recovers)
+    assert len(world.gang_violations()) == 1
