@@ -32,6 +32,7 @@ from mcs.kubernetes.objects.cluster_profiles import CLUSTER_PROFILES
 from mcs.kubernetes.objects.devices import DEVICE_KINDS
 from mcs.kubernetes.objects.jobs import JOB_SETS, JOBS
 from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS
+from mcs.kubernetes.objects.revisions import CONTROLLER_REVISIONS, REPLICA_SETS
 from mcs.kubernetes.objects.task_results import RESULTS_ROLE, TASK_RESULTS
 from mcs.kubernetes.objects.tenancy import get_tenancy_policy_kind
 from mcs.kubernetes.pods.delegate_sets import get_delegate_set_kind
@@ -323,6 +324,14 @@ PERMISSIONS: Final = (
             roles=[SOURCE],
         )
         for kind in (JOBS, JOB_SETS)
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
+        [REPLICA_SETS.plural, CONTROLLER_REVISIONS.plural],
+        ["get"],
+        "find the outdated members of a pod group during a rollout",
+        group=REPLICA_SETS.group,
+        roles=[SOURCE],
     ),
     Permission(
         PermissionScope.OPTED_IN,

@@ -5,7 +5,14 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Final
 
-from mcs.events.event import Count, EventPart, SinceSchema7, SinceSchema8, SinceSchema13
+from mcs.events.event import (
+    Count,
+    EventPart,
+    SinceSchema7,
+    SinceSchema8,
+    SinceSchema13,
+    SinceSchema14,
+)
 
 ALWAYS_REPLACED: Final = 1_000_000
 """The value of `Group.retries` for a controller that replaces any number of evicted pods."""
@@ -34,6 +41,7 @@ class Group(EventPart, frozen=True, kw_only=True):
         elastic: Whether the workload keeps working while members are missing, as Ray and Spark do.
         pinned: Whether the member's annotation names a cluster, which also binds its replacement.
         succeeded: For a gang member without a node, the successes that its Job has counted.
+        revision_number: The number that the workload has given to `revision`, or 0 if unknown.
     """
 
     name: str
@@ -52,6 +60,7 @@ class Group(EventPart, frozen=True, kw_only=True):
     elastic: SinceSchema13[bool] = False
     pinned: SinceSchema13[bool] = False
     succeeded: SinceSchema13[Count] = 0
+    revision_number: SinceSchema14[Count] = 0
 
     @property
     def owner_kind(self) -> str:

@@ -86,13 +86,15 @@ class GroupMembers:
 
     def find_outdated(self) -> set[str]:
         """Return the UIDs of the members that a rollout of their workload is going to replace."""
-        # An old ReplicaSet still replaces its own pods. The newest revision is therefore the one
-        # that appeared last, and not the revision of the newest pod.
+        numbers: dict[tuple[str, str], int] = {}
         appeared: dict[tuple[str, str], str] = {}
         for uid, created in self._created.items():
             key = self.declared[uid].workload, self.declared[uid].revision
+            numbers[key] = max(numbers.get(key, 0), self.declared[uid].revision_number)
             appeared[key] = min(appeared.get(key, created), created)
-        newest = dict(sorted(appeared, key=lambda key: (appeared[key], key)))
+        # Older agents and some controllers provide no numbers. The best guess is then the revision
+        # that appeared last, because an old ReplicaSet still replaces its own pods.
+        newest = dict(sorted(appeared, key=lambda key: (numbers[key], appeared[key], key)))
         if len(newest) == len(appeared):
             return set()
         groups = ((uid, self.declared[uid]) for uid in self._created)

@@ -152,8 +152,10 @@ class GangPlacementChecker:
         known = [each for gang, each in self._members.values() if gang == name]
         revisions = [each.group.revision for each in known if each.group]
         groups = {each.uid: each.group for each in existing if each.group}
-        newest = max((each.revision for each in groups.values()), key=revisions.index, default="")
-        sizes = {uid: group.size for uid, group in groups.items() if group.revision == newest}
+        current = (each.revision for each in groups.values() if each.revision)
+        newest = max(current, key=revisions.index, default="")
+        # The size of a member also counts while its revision is not known.
+        sizes = {uid: group.size for uid, group in groups.items() if group.revision in {newest, ""}}
         counted = {each.uid for each in existing if self._is_placed(each)}
         counted.update(
             each.uid

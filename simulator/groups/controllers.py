@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from mcs.errors import Busy, NotFound, Unreachable
 from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.objects.jobs import JOBS
+from mcs.kubernetes.objects.revisions import CONTROLLER_REVISIONS, REPLICA_SETS
 from mcs.kubernetes.pods.tolerations import NOT_READY_TAINT
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.registry import Request
@@ -69,6 +70,7 @@ class Controller:
         self.changed = asyncio.Event()
         self.api = world.clusters[spec.cluster].api
         self._world, self._uid = world, f"uid-of-{spec.name}"
+        self._revision_uids: dict[int, str] = {}
         self._random = world.create_random(f"controller/{spec.name}")
         world.checkers.history.pod_listeners.append(lambda *_: self.changed.set())
         self.api.validators.append(self._enforce_budget)
@@ -136,10 +138,24 @@ class Controller:
                 await self._create(ordinal, self.revision)
 
     async def _create(self, ordinal: int, revision: int) -> None:
+        if self.spec.kind in {"Deployment", "StatefulSet"} and revision not in self._revision_uids:
+            await self._create_revision(revision)
         manifest = self._build_pod(ordinal, revision)
         created = await self.api.create(PODS, manifest, namespace=NAMESPACE)
         pod = self._world.checkers.history.pods[created.metadata.uid]
         self.members.append(Member(pod, ordinal, revision))
+
+    async def _create_revision(self, revision: int) -> None:
+        """Create the ReplicaSet or the ControllerRevision that numbers a pod template."""
+        metadata: Json = {"name": f"{self.spec.name}-r{revision}"}
+        manifest: Json = {"metadata": metadata}
+        if self.spec.kind == "StatefulSet":
+            kind, manifest["revision"] = CONTROLLER_REVISIONS, revision + 1
+        else:
+            kind = REPLICA_SETS
+            metadata["annotations"] = {"deployment.kubernetes.io/revision": str(revision + 1)}
+        created = await self.api.create(kind, manifest, namespace=NAMESPACE)
+        self._revision_uids[revision] = created.metadata.uid
 
     def _build_pod(self, ordinal: int, revision: int) -> Json:
         keys, name = self._world.keys, self.spec.name
@@ -177,8 +193,8 @@ class Controller:
                 metadata["name"] = f"{name}-{ordinal}"
                 metadata["labels"] = {"controller-revision-hash": f"{name}-r{revision}"}
             case "Deployment":
-                replica_set = f"{name}-r{revision}"
-                owner |= {"kind": "ReplicaSet", "name": replica_set, "uid": f"uid-of-{replica_set}"}
+                uid = self._revision_uids[revision]
+                owner |= {"kind": "ReplicaSet", "name": f"{name}-r{revision}", "uid": uid}
                 metadata["labels"] = {"pod-template-hash": f"r{revision}"}
             case _:
                 return {}

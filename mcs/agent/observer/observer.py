@@ -191,7 +191,7 @@ class ClusterObserver:
             if self.proxies is not None:
                 tasks.create_task(self.proxies.missing.run())
                 tasks.create_task(self.proxies.overdue.run())
-                tasks.create_task(self.proxies.jobs.run())
+                tasks.create_task(self.proxies.owners.run())
             tasks.create_task(self._scale_ups.run())
             tasks.create_task(self._devices.run())
             # List the DRA devices before the nodes. A node that is published without its devices

@@ -14,7 +14,7 @@ import msgspec
 
 from mcs.agent.observer.change_filter import ObservationChangeFilter
 from mcs.agent.observer.consent import ConsentReporter
-from mcs.agent.observer.member_jobs import MemberJobTracker
+from mcs.agent.observer.member_owners import MemberOwnerTracker
 from mcs.agent.observer.missing_objects import MissingObjectTracker
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.throttle import PerKeyRateLimiter
@@ -71,7 +71,7 @@ class ProxyReporter:
         self.is_awaiting_node: Callable[[str], bool] = lambda _: False
         self.is_target = True
         self.missing = MissingObjectTracker(cluster, clock, self._republish)
-        self.jobs = MemberJobTracker(cluster, clock, self._republish_member)
+        self.owners = MemberOwnerTracker(cluster, clock, self._republish_member)
         self.overdue = WorkQueue(self._publish_overdue, clock, name="overdue pods", workers=1)
         self._clock = clock
         self.throttle = PerKeyRateLimiter(clock, self._republish, name="proxy changes")
@@ -99,7 +99,7 @@ class ProxyReporter:
         if after is None:
             gone = ProxyGone(uid=metadata.uid, namespace=metadata.namespace, name=metadata.name)
             self.missing.forget(metadata.uid)
-            self.jobs.forget(metadata.uid)
+            self.owners.forget(metadata.uid)
             self._filter.forget(metadata.uid, gone)
             self._filter.forget(_make_deletion_key(metadata.uid))
             fields = get_proxy_log_fields(event.pod)
@@ -162,7 +162,7 @@ class ProxyReporter:
 
     def _build_observation(self, pod: Pod) -> ProxyObserved:
         observed = observe_proxy(pod, self._keys, self._labels, is_target=self.is_target)
-        if (group := self.jobs.complete_group(pod, observed.group)) is not observed.group:
+        if (group := self.owners.complete_group(pod, observed.group)) is not observed.group:
             observed = msgspec.structs.replace(observed, group=group)
         if unsent := self._unsent.get(observed.uid):
             observed = msgspec.structs.replace(observed, unsent=unsent)

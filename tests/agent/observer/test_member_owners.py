@@ -1,12 +1,13 @@
-"""The agent reports the retries that the Job of a group member has left."""
+"""The agent reports the retries of a group member's Job, and the number of its revision."""
 
 import pytest
 
-from mcs.agent.observer.member_jobs import POLL_S, RECOUNT_S
+from mcs.agent.observer.member_owners import POLL_S, RECOUNT_S
 from mcs.errors import Forbidden, Unreachable
 from mcs.events.groups import ALWAYS_REPLACED
 from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.objects.jobs import JOB_SETS, JOBS
+from mcs.kubernetes.objects.revisions import CONTROLLER_REVISIONS, REPLICA_SETS
 from tests.support.members import KEYS
 from tests.support.observer_target import Target
 
@@ -146,3 +147,26 @@ async def test_only_a_member_without_a_node_reports_the_successes_of_its_job(is_
     await source.cluster.patch(JOBS, "train", {"status": {"succeeded": 1}}, namespace="default")
     async with source.running():
         assert (await source.get_group_after(0)).succeeded == expected
+
+
+@pytest.mark.parametrize("kind", [REPLICA_SETS, CONTROLLER_REVISIONS], ids=lambda kind: kind.name)
+async def test_a_member_that_a_rollback_creates_is_never_reported_with_the_old_number(kind):
+    source = Source()
+    (owner,) = await source.create_owner(kind)
+    labels = {"pod-template-hash": "train"}
+    if kind is CONTROLLER_REVISIONS:
+        owner["kind"], labels = "StatefulSet", {"controller-revision-hash": "train"}
+
+    async def add_member(name, number):
+        annotated = {"annotations": {"deployment.kubernetes.io/revision": str(number)}}
+        patch = {"metadata": annotated} if kind is REPLICA_SETS else {"revision": number}
+        await source.cluster.patch(kind, "train", patch, namespace="default")
+        await source.proxy(name, annotations=GANG, ownerReferences=[owner], labels=labels)
+        await source.get_group_after(0)
+        groups = [e.group for e in source.published("proxy", ProxyObserved) if e.name == name]
+        return {each.revision_number for each in groups if each.revision}
+
+    async with source.running():
+        assert await add_member("a", 1) == {1}
+        assert await add_member("b", 3) == {3}
+        assert await add_member("c", 2**62) == {0}

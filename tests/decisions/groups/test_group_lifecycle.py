@@ -312,6 +312,22 @@ def test_the_newest_revision_decides_the_size():
     assert world.place() == {"b1": "c2"}
 
 
+def test_the_number_of_a_revision_counts_before_the_age_of_its_pods():
+    world = GangWorld(0, 4)
+    old = {**SET, "revision": "old", "revision_number": 1}
+    world.create("b0", "StatefulSet/a", size=4, group=SET)
+    world.create("a0 a1", "StatefulSet/a", size=3, group=old, created=LATER)
+    assert world.place() == {}
+
+    new = {**SET, "revision": "new", "revision_number": 2}
+    world.create("b0", "StatefulSet/a", size=4, group=new)
+    assert world.place() == {}
+
+    # A rollback gives the old revision the next number.
+    world.create("a0", "StatefulSet/a", size=3, group={**old, "revision_number": 3}, created=LATER)
+    assert world.place() == all_in("c2", "a0 a1 b0")
+
+
 def test_a_corrected_member_starts_if_the_corrected_gang_would_fit():
     world = GangWorld(0, 1)
     world.create("a0", "StatefulSet/a", size=2, group={**SET, "revision": "old"}, cpu=9000)
