@@ -212,21 +212,19 @@ def _has_shrunk(members: GroupMembers) -> bool:
     return members.is_partly_placed and "" not in members.owners and not has_gated_member
 
 
-def find_successors(members: GroupMembers) -> dict[str, str]:
-    """Map each outdated member to an updated member of its workload, whose template it will get."""
+def find_successors(members: GroupMembers, candidates: Sequence[str]) -> dict[str, str]:
+    """Map each outdated member to an updated candidate of its workload, or else to itself."""
     outdated, declared = members.find_outdated(), members.declared
-    current = sorted(declared.keys() - outdated - members.ended) if outdated else ()
-    updated = {declared[uid].workload: uid for uid in current}
+    updated = {declared[uid].workload: uid for uid in candidates if uid not in outdated}
     return {uid: updated.get(declared[uid].workload, uid) for uid in outdated}
 
 
 def replace_outdated(members: GroupMembers, waiting: Sequence[str]) -> list[str]:
     """Return `waiting` with an updated member in place of each outdated one, or [] if none is."""
-    outdated, declared = members.find_outdated(), members.declared
-    updated = [uid for uid in waiting if uid not in outdated]
-    successors = {declared[uid].workload: uid for uid in updated}
-    rest = [successors.get(declared[uid].workload, uid) for uid in waiting if uid in outdated]
-    return [] if outdated.issuperset(rest) else updated + rest
+    successors = find_successors(members, waiting)
+    updated = [uid for uid in waiting if uid not in successors]
+    rest = [successors[uid] for uid in waiting if uid in successors]
+    return [] if all(uid in successors for uid in rest) else updated + rest
 
 
 def list_clusters_to_skip(

@@ -151,7 +151,8 @@ class RestartPlanner:
 
     def _list_arriving(self, group: GroupView, cluster: str) -> list[EquivalenceClass]:
         """Return the class of each member, or of its replacement, that is not in `cluster` yet."""
-        backlog, successors = self._state.backlog, find_successors(group.members)
+        backlog, members = self._state.backlog, group.members
+        successors = find_successors(members, sorted(members.declared.keys() - members.ended))
         uids = [each.uid for each in group.waiting]
         uids += [each.uid for each in group.active if each.target != cluster]
         bound = {each.uid for each in group.active if each.is_immovable}
