@@ -8,38 +8,43 @@ import msgspec
 
 from mcs.admission.review_response import decode_review_request
 from mcs.kubernetes.kinds import CamelCaseStruct, Object, Pod, Service
+from mcs.kubernetes.pods.peer_addresses import names_other_replicas
 from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
+from mcs.kubernetes.status.rollout import WorkloadTemplate
 from mcs.names import Keys
 
 
 class StatefulSetSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """The fields of a StatefulSet's `spec` that the warnings depend on."""
 
-    template: Object = Object()
+    template: WorkloadTemplate = WorkloadTemplate()
     replicas: int = 1
     service_name: str = ""
     pod_management_policy: str = "OrderedReady"
 
 
-class _StatefulSet(CamelCaseStruct, frozen=True, kw_only=True):
+class StatefulSet(Object, frozen=True, kw_only=True):
+    """A StatefulSet in an admission request."""
+
     spec: StatefulSetSpec = StatefulSetSpec()
 
 
-def decode_stateful_set(body: bytes) -> StatefulSetSpec | None:
-    """Return the spec of the StatefulSet in an AdmissionReview, or None for any other workload.
+def decode_stateful_set(body: bytes) -> StatefulSet | None:
+    """Return the StatefulSet in an AdmissionReview, or None for any other workload.
 
     Raises:
         msgspec.DecodeError: The body is not a valid AdmissionReview of a workload.
     """
     workload = decode_review_request(body).object or {}
     is_stateful_set = workload.get("kind") == "StatefulSet"
-    return msgspec.convert(workload, _StatefulSet).spec if is_stateful_set else None
+    return msgspec.convert(workload, StatefulSet) if is_stateful_set else None
 
 
 def list_stateful_set_warnings(
-    spec: StatefulSetSpec, services: Iterable[Service], keys: Keys
+    stateful_set: StatefulSet, services: Iterable[Service], keys: Keys
 ) -> list[str]:
     """Return the warnings for an elected StatefulSet, given the Services in its namespace."""
+    spec = stateful_set.spec
     metadata = spec.template.metadata
     group = parse_pod_group_leniently(Pod(metadata=metadata), keys)
     if group is not None and group.size > 1 and spec.pod_management_policy == "OrderedReady":
@@ -51,6 +56,8 @@ def list_stateful_set_warnings(
         return [warning]
     is_pinned = (metadata.annotations or {}).get(keys.clustername_annotation, "").strip()
     if group is not None or is_pinned or spec.replicas < 2 or not spec.service_name:
+        return []
+    if names_other_replicas(spec.template.spec, stateful_set.metadata.name, spec.service_name):
         return []
     # The Service may be created after the StatefulSet. It is then assumed to be headless, which
     # Kubernetes requires for the DNS names of the pods.

@@ -55,3 +55,10 @@ async def test_replicas_that_may_be_split_across_clusters_get_a_warning(cluster_
 )
 async def test_other_workloads_get_no_warning(annotations, fields):
     assert await warn(annotations, **fields) == []
+
+
+async def test_replicas_that_name_each_other_need_no_warning():
+    metadata = {"annotations": {KEYS.elect_annotation: ""}}
+    spec = {"containers": [{"name": "main", "args": ["--advertise=$(POD_NAME).db"]}]}
+
+    assert await warn({}, template={"metadata": metadata, "spec": spec}) == []

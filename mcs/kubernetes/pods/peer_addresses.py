@@ -4,7 +4,8 @@ A pod has peers if it has a `subdomain`, or if its environment or command names 
 distributed training run. The MPI Operator and the `svc` plugin of Volcano set a subdomain too.
 
 The subdomain of a StatefulSet or Deployment is no such sign. Every StatefulSet has a subdomain,
-even if its replicas are independent, and servers are often meant to run in several clusters.
+even if its replicas are independent, and servers are often meant to run in several clusters. The
+replicas of a StatefulSet are peers only if their environment or command uses that subdomain.
 """
 
 from __future__ import annotations
@@ -25,8 +26,9 @@ _PREFIX: Final = r"(?<![-\w.])(?:--|pet_|jax_)?"
 _LEADER: Final = re.compile(rf"{_PREFIX}(?:master[-_]addr|coordinator[-_]address){_HOST}")
 _RENDEZVOUS: Final = re.compile(rf"{_PREFIX}rdzv[-_]endpoint{_HOST}")
 _NODE_RANGE: Final = re.compile(rf"""{_PREFIX}nnodes[= ]["']?(\d+):(\d+)""")
+_SEPARATORS: Final = re.compile(r"""://|[\s"',;:=@\[\]]""")
 _OWN_HOSTS: Final = frozenset({"localhost", "127.0.0.1", "0.0.0.0"})
-_KEYWORDS: Final = ("addr", "rdzv", "nnodes")
+_KEYWORDS: Final = ("addr", "rdzv")
 
 
 def find_peer_group_name(pod: Pod, spec: Json) -> str:
@@ -37,12 +39,13 @@ def find_peer_group_name(pod: Pod, spec: Json) -> str:
         spec: The complete spec of the pod. If it is empty, only the subdomain counts.
     """
     settings, subdomain = _join_settings(spec), pod.spec.subdomain
-    if not (settings or subdomain):
+    # Most pods have none of the settings, and this search is much faster than the patterns.
+    if not (subdomain or any(keyword in settings for keyword in _KEYWORDS)):
         return ""
     owner, hosts = find_controller(pod.metadata), _LEADER.findall(settings)
     leader, rendezvous = _choose_host(hosts, pod), _choose_host(_RENDEZVOUS.findall(settings), pod)
     if owner is not None and (owner.api_version, owner.kind) != ("batch/v1", "Job"):
-        is_group = _has_peers_in_workload(pod, owner, leader or rendezvous)
+        is_group = _has_peers_in_workload(pod, spec, owner, leader or rendezvous)
         return f"{owner.kind}/{owner.name}" if is_group else ""
     # One run can consist of several Jobs and bare pods, and several runs can share a subdomain.
     # The leader's address separates the runs best, so it comes first.
@@ -64,13 +67,31 @@ def find_peer_group_name(pod: Pod, spec: Json) -> str:
 
 def has_elastic_size(spec: Json) -> bool:
     """Return whether a pod runs torchrun with a range of sizes, such as `--nnodes=2:4`."""
-    return any(least != most for least, most in _NODE_RANGE.findall(_join_settings(spec)))
+    settings = _join_settings(spec)
+    ranges = _NODE_RANGE.findall(settings) if "nnodes" in settings else ()
+    return any(least != most for least, most in ranges)
 
 
-def _has_peers_in_workload(pod: Pod, owner: OwnerReference, leader: str) -> bool:
+def names_other_replicas(spec: Json, stateful_set: str, subdomain: str) -> bool:
+    """Return whether a pod spec contains a DNS name from the Service of its StatefulSet."""
+    # The Service's own name counts only if it is too specific to be the name of a program.
+    is_specific = subdomain.startswith(f"{stateful_set}-")
+    for word in _SEPARATORS.split(_join_settings(spec)) if subdomain else ():
+        # A range of replicas, such as `db-{0...3}`, counts as one label of the name.
+        first, *others = word.partition("/")[0].replace("...", "").split(".")
+        is_replica = first.startswith(f"{stateful_set}-") or "$" in first
+        if (is_replica and others[:1] == [subdomain]) or (is_specific and first == subdomain):
+            return True
+    return False
+
+
+def _has_peers_in_workload(pod: Pod, spec: Json, owner: OwnerReference, leader: str) -> bool:
     if (pod.spec.restart_policy or "Always") != "Always" or owner.kind == "Job":
         return bool(pod.spec.subdomain or leader)
-    return owner.kind == STATEFUL_SET and leader.startswith(f"{owner.name}-0.")
+    return owner.kind == STATEFUL_SET and (
+        leader.startswith(f"{owner.name}-0.")
+        or names_other_replicas(spec, owner.name, pod.spec.subdomain or "")
+    )
 
 
 def _choose_host(hosts: list[str], pod: Pod) -> str:
@@ -80,11 +101,9 @@ def _choose_host(hosts: list[str], pod: Pod) -> str:
 
 
 def _join_settings(spec: Json) -> str:
-    """Return a pod's environment and commands in lowercase, or "" if no pattern can match them."""
+    """Return a pod's environment and commands as one lowercase string."""
     words: list[object] = []
     for container in get_list(spec, "containers"):
         words += (f"{e.get('name')}={e.get('value') or ''}" for e in get_list(container, "env"))
         words += (*get_list(container, "command"), *get_list(container, "args"))
-    text = " ".join(map(str, words)).lower()
-    # Most pods have none of the settings, and this search is much faster than the patterns.
-    return text if any(keyword in text for keyword in _KEYWORDS) else ""
+    return " ".join(map(str, words)).lower()

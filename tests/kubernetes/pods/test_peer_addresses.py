@@ -72,5 +72,28 @@ def test_independent_pods_have_no_peers(script):
         ("StatefulSet/db", "db-0.s", True),
     ],
 )
-def test_servers_are_a_group_only_if_their_first_replica_is_their_leader(owner, leader, is_group):
+def test_servers_are_a_group_if_their_first_replica_is_their_leader(owner, leader, is_group):
     assert find(owner, api="apps/v1", subdomain="s", leader=leader) == (owner if is_group else "")
+
+
+@pytest.mark.parametrize(
+    ("subdomain", "script", "is_group"),
+    [
+        ("db", "etcd --initial-cluster=a=http://db-0.db:2380,b=http://db-1.db:2380", True),
+        ("db", "kafka --voters 0@db-0.db.ml.svc.cluster.local:9093", True),
+        ("db", "minio server http://db-{0...3}.db/data", True),
+        ("peers", "serve --advertise $(POD_NAME).peers", True),
+        ("peers", "for i in 0 1; do join db-$i.peers; done", True),
+        ("db-headless", "search -Ediscovery.seed_hosts=db-headless", True),
+        ("nginx", "nginx -c /etc/nginx/nginx.conf", False),
+        ("db", "java org.db.Main --primary other-db-0.db-headless", False),
+        ("db", "sqlite3 /data/$(POD_NAME).db", False),
+        ("db-headless", "work --config /etc/db-headless/main.conf", False),
+    ],
+)
+def test_the_replicas_of_a_statefulset_are_a_group_if_they_name_each_other(
+    subdomain, script, is_group
+):
+    name = find("StatefulSet/db", script, api="apps/v1", subdomain=subdomain)
+
+    assert name == ("StatefulSet/db" if is_group else "")
