@@ -168,9 +168,17 @@ def format_deferral(event: PodDeferred, pod: str = "") -> str:
     if isinstance(event.group, GroupIncomplete):
         reasons += f". If no more pods appear, run `{format_why_command(event.namespace, pod)}`"
     if event.recovery is None:
+        if any(map(_is_caused_by_group, event.reasons.values())):
+            reasons += f". For the next step, run `{format_why_command(event.namespace, pod)}`"
         return reasons
     progress = f"its group {format_recovery(event.recovery, event.namespace, pod)}"
     return progress if event.recovery.target else f"{progress}; {reasons}"
+
+
+def _is_caused_by_group(verdict: Verdict) -> bool:
+    if isinstance(verdict, Excluded):
+        return verdict.reason is Exclusion.GROUP_ELSEWHERE
+    return isinstance(verdict, GroupTooLarge)
 
 
 def _format_reasons(event: PodDeferred) -> str:

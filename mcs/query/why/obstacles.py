@@ -40,6 +40,10 @@ from mcs.text.cluster_verdicts import ClusterVerdict
 from mcs.text.styled_text import to_plain_text
 
 RUN_CHECK: Final = "Ask an administrator to run `mcs check`."
+_DECLARE_POOL: Final = (
+    "If an autoscaler could add the nodes, ask an administrator to declare its node pool, as in "
+    "`mcs install CONTEXT --pool NAME=96cpu,1Ti,max=8`."
+)
 _RAISE_PRIORITY: Final = "Use a PriorityClass with a higher priority, to go ahead of other pods."
 _UNCORDON: Final = "Ask an administrator when the cluster or its nodes will be uncordoned."
 _REPAIR_NODES: Final = "Ask an administrator to repair or uncordon the nodes."
@@ -154,7 +158,7 @@ class PendingPodDiagnosis:
             return Obstacle(
                 f"It can never start as requested: its group of {size} pods would not fit even if "
                 "the clusters were empty.",
-                ("Use fewer or smaller pods, or ask an administrator to add nodes.",),
+                ("Use fewer or smaller pods, or ask an administrator to add nodes.", _DECLARE_POOL),
             )
         allowed = [each for each in self._clusters if not each.is_pod_tied_elsewhere]
         large_enough = [each for each in allowed if self._list_large_nodes(each)]
