@@ -107,9 +107,13 @@ class RunningVariant:
 
     async def advance(self):
         """Run the stand-ins once, and update the outcome."""
+        if self._must_resubmit():
+            self._refusal = ""
+            await self.create()
         for stand_ins in self._stand_ins:
             await stand_ins.reconcile(self._history.list_existing_pods(self.namespace))
-        outcome = summarize_pods(self._history.list_pods(self.namespace), self._refusal)
+        refusal = "" if self._must_resubmit() else self._refusal
+        outcome = summarize_pods(self._history.list_pods(self.namespace), refusal)
         if self._stand_ins[0].has_grown_unknown_pool:
             outcome = replace(outcome, used_unknown_autoscaler=True)
         if outcome != self.outcome or self._is_plain_workload_on_its_way():
@@ -126,6 +130,18 @@ class RunningVariant:
         path = f"{format_collection_path(self._kind, self.namespace)}/{NAME}"
         with ignore_status(404):
             await self._api.delete(path, {"propagationPolicy": "Background"})
+
+    def _must_resubmit(self):
+        """Return whether a bare member of a declared group was refused while the agent was down.
+
+        Such a pod must not fall back to its source, so its user has to repeat the request.
+        """
+        is_member = self._variant.is_elected and self._variant.case.workload.group in {
+            "gang",
+            "one",
+        }
+        is_unreachable = f'failed calling webhook "proxypod.{KEYS.domain}"' in self._refusal
+        return self._kind == "Pod" and is_member and is_unreachable
 
     def _is_plain_workload_on_its_way(self):
         """Return whether a plain workload waits for a controller, which may be slow under load."""
