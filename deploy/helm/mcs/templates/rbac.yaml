@@ -267,6 +267,9 @@ rules:
 - apiGroups: [jobset.x-k8s.io]
   resources: [jobsets]
   verbs: [get]
+- apiGroups: [apps]
+  resources: [replicasets, controllerrevisions]
+  verbs: [get]
 {{- end }}
 {{- if has "target" .Values.agent.roles }}
 - apiGroups: ['']
