@@ -74,7 +74,7 @@ class ProxyWriter:
         `pod` is the pod from the event, or None for a deletion.
         """
         written = self._written.get(uid)
-        if pod is None or (written is not None and _parse_version(pod) >= _parse_version(written)):
+        if pod is None or (written is not None and not _is_older(pod, written)):
             self._written.pop(uid, None)
         if pod is None:
             self._deleted.pop(uid, None)
@@ -158,7 +158,7 @@ class ProxyWriter:
 
     async def _bind(self, proxy: Pod, node: str) -> Pod:
         if get_pod_state(proxy, self._keys) in UNDECIDED_STATES:
-            proxy = self._remember(proxy, await self._states.prepare_binding(proxy))
+            proxy = self._remember(await self._states.prepare_binding(proxy))
         # The API server copies the annotations of a Binding to the pod, which saves a request.
         is_remote = node != format_virtual_node_name(self._pods.home)
         cost = build_deletion_cost_annotation(proxy) if is_remote else None
@@ -173,7 +173,7 @@ class ProxyWriter:
         bound = msgspec.structs.replace(
             proxy, spec=msgspec.structs.replace(proxy.spec, node_name=node)
         )
-        return self._remember(proxy, bound)
+        return self._remember(bound)
 
     async def _patch_status(self, proxy: Pod, patch: Json, step: str) -> Pod:
         written, refused = await self._states.write_status(proxy, patch)
@@ -181,7 +181,7 @@ class ProxyWriter:
             self.refused.record(proxy, refused)
         phase, fields = written.status.phase, get_proxy_log_fields(proxy)
         _logger.debug("patched proxy %s (%s): %s", get_pod_key(proxy), step, phase, extra=fields)
-        return self._remember(proxy, written)
+        return self._remember(written)
 
     async def _delete(self, proxy: Pod, grace_s: int | None) -> None:
         meta = proxy.metadata
@@ -196,19 +196,22 @@ class ProxyWriter:
         if uid in self._pods.proxies:
             self._deleted[uid] = self._clock.monotonic()
 
-    def _remember(self, before: Pod, after: Pod) -> Pod:
+    def _remember(self, written: Pod) -> Pod:
         """Cache an updated proxy, unless the watch has already reported its update or deletion."""
-        uid = before.metadata.uid
+        uid = written.metadata.uid
         cached = self._pods.proxies.get(uid)
-        # Keep the updated proxy (`after`) only while the informer's copy (`cached`) is older.
-        # Normally the resourceVersions show which is older. A bind request does not return the pod,
-        # so after a binding, `after` still has the old resourceVersion. For that case, also test
-        # whether the informer still holds the same object as before the request.
-        if cached is not None and (
-            _parse_version(cached) < _parse_version(after) or cached is before
-        ):
-            self._written[uid] = after
-        return after
+        if cached is not None and _is_older(cached, written):
+            self._written[uid] = written
+        return written
+
+
+def _is_older(pod: Pod, other: Pod) -> bool:
+    """Return whether `pod` is an earlier version of the same pod than `other`."""
+    # The response to a Binding has no resourceVersion, so a proxy that this process has just bound
+    # still has its old version. A pod never loses its node, so the unbound copy is the older copy.
+    if bool(pod.spec.node_name) != bool(other.spec.node_name):
+        return not pod.spec.node_name
+    return _parse_version(pod) < _parse_version(other)
 
 
 def _parse_version(pod: Pod) -> int:

@@ -73,6 +73,7 @@ class _WaitRecord:
         idle_since_s: The time at which that situation began.
         readmitted_at_s: The time at which the scheduler stopped keeping the pod out of its source.
         patched_version: The last resourceVersion that this controller has patched.
+        ended_hold: The value of the hold label that this controller has removed for good.
     """
 
     trusts_gate: bool = False
@@ -80,6 +81,7 @@ class _WaitRecord:
     idle_since_s: float = 0.0
     readmitted_at_s: float = -math.inf
     patched_version: str | None = None
+    ended_hold: str | None = None
 
 
 class LocalWaitController:
@@ -201,6 +203,10 @@ class LocalWaitController:
                 return await self._verify_hold(pod, step.hold, node)
             case WaitLocally() | HoldPod(replace_gate=True) if not is_supported:
                 return UNGATE_AFTER_S
+            case EndHold(keep_finalizer=True) if record.ended_hold == find_hold(pod, self._keys):
+                # The watch is still delivering versions from before the removal. The admission
+                # policy would refuse a second patch, because the pod is no longer held.
+                return None
             case WaitLocally() | HoldPod() | EndHold():
                 await self._patch(pod, step, record)
             case FinishProxy():
@@ -237,6 +243,7 @@ class LocalWaitController:
                 await self._writer.hold(pod, step.placement, replace_gate=step.replace_gate)
             case EndHold():
                 await self._writer.end_hold(pod, keep_finalizer=step.keep_finalizer)
+                record.ended_hold = find_hold(pod, self._keys)
         record.patched_version = pod.metadata.resource_version
 
     async def _fail(self, pod: Pod, step: FinishProxy, record: _WaitRecord) -> None:
