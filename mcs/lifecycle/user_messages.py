@@ -25,6 +25,10 @@ NO_DECISION_MESSAGE: Final = (
     "no scheduler has decided about this pod yet: run `mcs check` to see whether this cluster "
     "reaches NATS and a scheduler is active"
 )
+STALLED_CREATION_MESSAGE: Final = (
+    "the agent has received the pod, but makes no progress: check the agent's log, the API server "
+    "and the admission webhooks of that cluster"
+)
 
 AnnouncedEvent = (
     PodPlaced | PodDeferred | PlacementWithdrawn | ProxyEvicted | DelegateDelayed | DelegateRejected
@@ -93,6 +97,18 @@ def format_delayed_creation(placement: Placement) -> str:
     """Describe why a delegate could not be created yet."""
     where = f"{placement.target} as pod {placement.namespace}/{placement.delegate}"
     return f"cannot be created yet in cluster {where}: {placement.problem}"
+
+
+def format_unknown_creation(placement: Placement) -> str:
+    """Describe what to do about a withdrawn placement whose delegate may or may not exist."""
+    namespace, name = placement.namespace, placement.name
+    return (
+        "the agent cannot confirm that it has not created the pod, so the pod cannot move to "
+        f"another cluster. Repair the API server of {placement.target}. To give up the pod "
+        f"instead, although it may be running, run this in {placement.source}: "
+        f"`kubectl delete pod {name} -n {namespace} --wait=false && "
+        f"mcs release {placement.source}/{namespace}/{name}`"
+    )
 
 
 def format_delegate_blocker(placement: Placement) -> str:

@@ -40,8 +40,9 @@ class Federation(agent_federation.Federation):
             connection, connection, self.clock, settings, draw_id=lambda: next(self.ids)
         )
 
-    async def create(self, cpu="6", annotations=None, **spec):
-        metadata = {"name": "a", "annotations": {KEYS.elect_annotation: "", **(annotations or {})}}
+    async def create(self, cpu="6", annotations=None, metadata=None, **spec):
+        annotations = {KEYS.elect_annotation: "", **(annotations or {})}
+        metadata = {"name": "a", "annotations": annotations, **(metadata or {})}
         container = {"name": "main", "image": "busybox", "resources": {"requests": {"cpu": cpu}}}
         manifest = {"metadata": metadata, "spec": {"containers": [container], **spec}}
         await self.source.create(PODS, manifest, namespace="default")

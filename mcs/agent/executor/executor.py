@@ -29,6 +29,7 @@ from mcs.agent.executor.delays import CreationDelayTracker
 from mcs.agent.executor.gang_gates import GangGateOpener
 from mcs.agent.executor.local_pods import LocalPodMover
 from mcs.agent.executor.retention import EndedPlacementPruner, has_placement_ended
+from mcs.agent.executor.stalls import StalledCreationReporter
 from mcs.agent.executor.updates import DelegateUpdater
 from mcs.errors import ClusterError, Conflict, NotFound
 from mcs.events import Decision, Observation, subjects
@@ -93,6 +94,7 @@ class PlacementExecutor:
         self._creator = creator = DelegateCreator(context)
         self._requests, self._sets = creator.requests, creator.sets
         self._delays = CreationDelayTracker(clock)
+        self._stalls = StalledCreationReporter(context, self._delays)
         self._blockers = DelegateBlockerReporter(context)
         self._gang_gates = GangGateOpener(context.cluster, self._queue.add)
         self._local_pods = LocalPodMover(context)
@@ -140,14 +142,15 @@ class PlacementExecutor:
             tasks.create_task(self._creator.services.run(self._queue.add))
             tasks.create_task(self._sets.run())
             tasks.create_task(self._creator.created_namespaces.run())
+            tasks.create_task(self._stalls.run(self._list_begun_creations))
             await self._queue.run()
 
     def _assume_creates_in_flight(self) -> None:
         """Assume that the previous leader may still be creating each withdrawn delegate.
 
         This applies only to placements whose delegate was never seen. A placement that is still
-        wanted needs no such assumption, because creating its delegate again resolves the
-        uncertainty, unless mcs is switched off.
+        wanted needs the assumption only while mcs is switched off. Otherwise, the executor sends
+        the create request again, and the response shows whether the delegate exists.
         """
         for placement in self._placements.ledger.placements.values():
             unseen = (
@@ -160,13 +163,23 @@ class PlacementExecutor:
                 self._requests.assume_request_in_flight(placement.id)
 
     def _list_pending_creations(self) -> list[str]:
-        """Return the ids of the placements whose delegate is neither created nor given up."""
+        """Return the ids of the placements for which this agent may still create a delegate."""
         return [
             id
             for id, placement in self._placements.ledger.placements.items()
             if placement.stage is PlacementStage.DECIDED
             and not (placement.runs_locally or id in self._reported)
             and self._requests.get_state(id) is not DelegateCreationState.MADE
+        ]
+
+    def _list_begun_creations(self) -> list[Placement]:
+        """Return the pending creations that no longer wait for their manifest from the source."""
+        placements = self._placements.ledger.placements
+        pending = (placements[id] for id in self._list_pending_creations() if placements[id].live)
+        return [
+            each
+            for each in pending
+            if self._creator.manifests.has_received(each) or self._requests.is_unanswered(each.id)
         ]
 
     def _may_create_delegates(self) -> bool:
@@ -200,6 +213,8 @@ class PlacementExecutor:
             # record immediately that the delegate was created.
             self._requests.mark_created(placement)
             self._delays.forget(placement)
+            if event.before is None:
+                self._stalls.record_creation()
         self._queue.add(placement)
 
     def _describe(self, id: str) -> tuple[str, LogFields]:

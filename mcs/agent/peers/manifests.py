@@ -95,6 +95,10 @@ class SourcePodManifestFetcher:
         self._queue.add(placement.source)
         return None
 
+    def has_received(self, placement: Placement) -> bool:
+        """Return whether a placement's pod manifest is cached."""
+        return placement.id in self._received[placement.source]
+
     def describe_fetch_timeout(self, placement: Placement) -> str:
         """Return an error message if a placement's manifest is overdue, otherwise ""."""
         since_s = self._since_s.get(placement.id)
