@@ -25,6 +25,7 @@ from mcs.events.event import (
     SinceSchema9,
     SinceSchema10,
     SinceSchema13,
+    SinceSchema14,
 )
 from mcs.events.groups import Group
 from mcs.events.node_pools import NodePoolGone, NodePoolObserved
@@ -273,6 +274,8 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
             It is the sum of `activeDeadlineSeconds` and the termination grace period.
         workload: The pod's controller as `KIND/NAME`, or the Deployment of its ReplicaSet.
         unsent: The pod's placement, if its target is overdue in requesting the manifest.
+        is_replaceable: Whether the pod's Job would replace the pod while it is still terminating.
+            Agents check this only if the pod's withdrawn delegate cannot be deleted.
     """
 
     uid: str
@@ -300,6 +303,7 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
     workload: SinceSchema10[str] = ""
     is_overdue: SinceSchema13[bool] = False
     unsent: SinceSchema13[UnsentManifest | None] = None
+    is_replaceable: SinceSchema14[bool] = False
 
 
 class ProxyDeleting(Event, tag="proxy.deleting", frozen=True, kw_only=True):

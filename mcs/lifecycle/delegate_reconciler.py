@@ -196,12 +196,8 @@ def _delete_unstarted(placement: Placement, pod: Pod) -> DelegateStep:
         )
     meta, grace_s = pod.metadata, placement.grace_s
     # Without a grace period, the API server does not wait for the kubelet, which may have started a
-    # container without reporting it. The pod would then be placed again and run twice. A kubelet
-    # that has not even accepted the pod would never confirm the deletion, so it is not awaited.
-    is_accepted = pod.status.start_time or pod.status.host_ip
-    seen = placement.seen
-    is_ignored = seen is not None and seen.node and seen.problem and not is_accepted
-    if grace_s is None and pod.spec.termination_grace_period_seconds == 0 and not is_ignored:
+    # container without reporting it. The pod would then be placed again and run twice.
+    if grace_s is None and pod.spec.termination_grace_period_seconds == 0:
         grace_s = 1
     return DeleteDelegatePod(
         placement=placement.id,
@@ -214,18 +210,22 @@ def _delete_unstarted(placement: Placement, pod: Pod) -> DelegateStep:
 
 
 def _delete(placement: Placement, pod: Pod) -> DelegateStep:
-    meta = pod.metadata
+    meta, grace_s = pod.metadata, placement.grace_s
     if meta.deletion_timestamp:
+        if grace_s is None and pod.spec.termination_grace_period_seconds == 0:
+            # `_delete_unstarted` may have extended the grace period. That is no longer necessary,
+            # because this pod will never be placed again.
+            grace_s = 0
         # A second deletion may only shorten the grace period, as in Kubernetes.
         given = meta.deletion_grace_period_seconds
-        if placement.grace_s is None or given is None or placement.grace_s >= given:
+        if grace_s is None or given is None or grace_s >= given:
             return WaitForChange("the delegate is being deleted")
     return DeleteDelegatePod(
         placement=placement.id,
         namespace=meta.namespace,
         name=meta.name,
         uid=meta.uid,
-        grace_s=placement.grace_s,
+        grace_s=grace_s,
     )
 
 

@@ -128,6 +128,7 @@ class ProxyTable:
             else (),
             missing=event.missing,
             is_overdue=event.is_overdue,
+            is_replaceable=event.is_replaceable,
             group=event.group,
             problem=event.problem,
             resync=resync_sequence,

@@ -232,6 +232,12 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         return self.seen.blocker if self.seen is not None and self.live else ""
 
     @property
+    def is_withdrawal_blocked(self) -> bool:
+        """Whether a withdrawn remote delegate is still terminating long after its grace period."""
+        is_overdue = self.deleting and bool(self.blocker)
+        return is_overdue and not (self.should_delegate_run or self.runs_locally)
+
+    @property
     def phase(self) -> Phase:
         """The delegate's last known phase."""
         return self.seen.phase if self.seen else Phase.PENDING

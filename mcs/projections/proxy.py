@@ -171,6 +171,7 @@ class Proxy(msgspec.Struct, gc=False):
         local_node: The node to which the source's own scheduler has bound the waiting pod.
         awaits_node: Whether the source's autoscaler is adding a node for the waiting pod.
         is_overdue: Whether its source may try the pod even if objects are missing there.
+        is_replaceable: Whether its Job is known to replace the pod if mcs evicts it.
         uses_target_identity: Whether the pod declines a ServiceAccount that its source lends.
         constraints_digest: The digest of its constraints if they are shared with other proxies (see
             `SharedConstraints`). A copy of the proxy with other constraints must clear this field.
@@ -228,6 +229,7 @@ class Proxy(msgspec.Struct, gc=False):
     shares_reasons: bool = False
     deferred_class: str = ""
     is_overdue: bool = False
+    is_replaceable: bool = False
 
     @property
     def ended(self) -> bool:

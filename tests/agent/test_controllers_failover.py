@@ -10,6 +10,7 @@ import pytest
 from mcs.agent.observer import unhandled_pods
 from mcs.agent.observer.unhandled_pods import KUBELET_WAIT_S
 from mcs.kubernetes.kinds import EVENTS, NODES, PODS
+from mcs.kubernetes.objects.jobs import JOBS
 from mcs.names import OUT_OF_SERVICE_TAINT
 from mcs.ports import Patch
 from tests.support.agent_federation import DELEGATE
@@ -98,25 +99,48 @@ async def test_a_deleted_pod_in_a_lost_cluster_names_the_taint_that_releases_it(
         assert await world.proxy() is None
 
 
-@pytest.mark.parametrize("is_accepted", [True, False])
-async def test_without_a_grace_period_mcs_awaits_only_a_kubelet_that_accepted_the_pod(is_accepted):
+async def create_job_without_kubelet(world, names="a", **spec):
+    await world.kill("kubelet")
+    manifest = {"metadata": {"name": "j"}, "spec": spec}
+    uid = (await world.source.create(JOBS, manifest, namespace="default")).metadata.uid
+    owner = {"apiVersion": "batch/v1", "kind": "Job", "name": "j", "uid": uid, "controller": True}
+    for name in names:
+        metadata = {"name": name, "ownerReferences": [owner]}
+        await world.create("1", metadata=metadata, terminationGracePeriodSeconds=0)
+
+
+async def test_a_pod_on_a_silent_kubelet_is_deleted_so_that_its_job_can_replace_it():
     async with Federation().running() as world:
-        await bind_without_kubelet(world, terminationGracePeriodSeconds=0)
-        first = await world.delegate()
-        if is_accepted:
-            await begin_creation(world)
+        await create_job_without_kubelet(world)
 
-        await asyncio.sleep(400)
+        await asyncio.sleep(105)
 
-        current = await world.delegate()
-        is_kept = current is not None and current.metadata.uid == first.metadata.uid
-        assert is_kept == is_accepted
-        assert "placement.withdrawn" in world.log()
+        assert (await world.proxy(), await world.delegate()) == (None, None)
+        assert world.log().count("pod.placed") == 1
 
 
-async def test_a_pod_leaves_a_silent_kubelet_only_when_its_delegate_is_gone():
+@pytest.mark.parametrize(
+    ("names", "spec"),
+    [
+        ("a", {"backoffLimit": 0}),
+        ("abc", {"backoffLimit": 2, "parallelism": 3}),
+        ("a", {"podReplacementPolicy": "Failed"}),
+    ],
+)
+async def test_a_pod_on_a_silent_kubelet_is_kept_if_its_job_would_not_replace_it(names, spec):
     async with Federation().running() as world:
-        await bind_without_kubelet(world)
+        await create_job_without_kubelet(world, names, **spec)
+
+        await shows(world, f"kubectl delete pod {DELEGATE} -n default --force")
+        await asyncio.sleep(10)
+
+        assert "proxy.evicted" not in world.log()
+
+
+@pytest.mark.parametrize("grace_s", [30, 0])
+async def test_a_pod_leaves_a_silent_kubelet_only_when_its_delegate_is_gone(grace_s):
+    async with Federation().running() as world:
+        await bind_without_kubelet(world, terminationGracePeriodSeconds=grace_s)
 
         await shows(world, "the kubelet of node n1 has not reported", KUBELET_WAIT_S)
         await shows(world, f"kubectl delete pod {DELEGATE} -n default --force")

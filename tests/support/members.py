@@ -158,7 +158,11 @@ class Member:
 
     def context(self, publish_now=lambda _: None, **more):
         """Return the services that the controllers share, like an `AgentContext`."""
-        proxies = SimpleNamespace(publish_now=publish_now, set_unsent_manifest=lambda *_: None)
+        proxies = SimpleNamespace(
+            publish_now=publish_now,
+            set_unsent_manifest=lambda *_: None,
+            set_withdrawal_blocked=lambda *_, **__: None,
+        )
         shared = {
             "name": self.name,
             "keys": KEYS,

@@ -18,6 +18,8 @@ from mcs.runtime.lasting_failures import LastingFailureTracker
 
 TERMINATION_MARGIN_S: Final = 30.0
 """How long a delegate may outlast its grace period before it is reported as blocked."""
+SILENT_KUBELET_MARGIN_S: Final = 2.0
+"""The margin for a delegate that is stuck because its kubelet has never reported a status."""
 
 
 class DelegateBlockerReporter:
@@ -68,7 +70,7 @@ class DelegateBlockerReporter:
         now_s = self._clock.monotonic()
         grace_s = pod.metadata.deletion_grace_period_seconds or 0
         since_s = self._terminating_since_s.setdefault(id, now_s)
-        left_s = since_s + grace_s + TERMINATION_MARGIN_S - now_s
+        left_s = since_s + grace_s + _get_margin_s(placement, pod) - now_s
         self._report(id, "" if left_s > 0 else _describe_overdue_deletion(pod))
         return min(left_s, retry_s or left_s) if left_s > 0 else retry_s
 
@@ -83,6 +85,12 @@ class DelegateBlockerReporter:
         assert self._observer.delegates is not None, "only a target has an executor"
         self._observer.delegates.set_blocker(placement, reason[:MAX_MESSAGE])
         return True
+
+
+def _get_margin_s(placement: Placement, pod: Pod) -> float:
+    is_stuck = placement.seen is not None and placement.seen.node and placement.seen.problem
+    is_accepted = pod.status.start_time or pod.status.host_ip
+    return SILENT_KUBELET_MARGIN_S if is_stuck and not is_accepted else TERMINATION_MARGIN_S
 
 
 def _describe_overdue_deletion(pod: Pod) -> str:

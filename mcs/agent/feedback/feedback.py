@@ -339,6 +339,8 @@ class ProxyFeedbackController:
             return None
         try:
             view = self._views.build_view(proxy)
+            if (reporter := self._context.observer.proxies) and view.latest is not None:
+                reporter.set_withdrawal_blocked(uid, is_blocked=view.latest.is_withdrawal_blocked)
             delay_s = await self._apply(view)
             if delay_s is None:
                 await self._blockers.show_delegate_blocker(view)

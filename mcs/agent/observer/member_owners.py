@@ -20,7 +20,14 @@ import msgspec
 from mcs.errors import ClusterError, Forbidden, NotFound
 from mcs.events.groups import Group
 from mcs.kubernetes.kinds import Kind, Metadata, Object, Pod
-from mcs.kubernetes.objects.jobs import JOB_SETS, JOBS, BatchJob, JobSet, count_job_retries
+from mcs.kubernetes.objects.jobs import (
+    JOB_SETS,
+    JOBS,
+    BatchJob,
+    JobSet,
+    count_job_retries,
+    replaces_terminating_pod,
+)
 from mcs.kubernetes.objects.revisions import CONTROLLER_REVISIONS, REPLICA_SETS
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.delegate_sets import find_controller
@@ -102,6 +109,13 @@ class MemberOwnerTracker:
             self._uids.setdefault(key, {})[uid] = None
         self._members[uid] = _Member(key, pod.metadata, group, bool(pod.spec.node_name))
         return self._build_group(uid)
+
+    def is_replaceable(self, uid: str) -> bool:
+        """Return whether a tracked pod's Job would replace the pod while it is terminating."""
+        if (member := self._members.get(uid)) is None:
+            return False
+        job = self._found.get(member.owner, _OwnerFacts()).job
+        return job is not None and replaces_terminating_pod(member.metadata, job)
 
     def forget(self, uid: str) -> None:
         """Stop tracking the owner of a pod."""

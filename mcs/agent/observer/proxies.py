@@ -20,6 +20,7 @@ from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.throttle import PerKeyRateLimiter
 from mcs.events import subjects
 from mcs.events.constraints import Dependency, Preference
+from mcs.events.groups import Group
 from mcs.events.observations import ProxyGone, ProxyObserved, UnsentManifest
 from mcs.kubernetes.cluster_labels import combine_preferences
 from mcs.kubernetes.kinds import Node, Pod
@@ -80,6 +81,8 @@ class ProxyReporter:
         self._pods = pods
         self._labels = labels
         self._unsent: dict[str, UnsentManifest] = {}
+        # The uids of the proxies whose withdrawn delegate cannot be deleted.
+        self._blocked: set[str] = set()
         self._consent: ConsentReporter | None = None
 
     def wait_for_consent(self, consent: ConsentReporter) -> None:
@@ -100,6 +103,7 @@ class ProxyReporter:
             gone = ProxyGone(uid=metadata.uid, namespace=metadata.namespace, name=metadata.name)
             self.missing.forget(metadata.uid)
             self.owners.forget(metadata.uid)
+            self._blocked.discard(metadata.uid)
             self._filter.forget(metadata.uid, gone)
             self._filter.forget(_make_deletion_key(metadata.uid))
             fields = get_proxy_log_fields(event.pod)
@@ -142,6 +146,12 @@ class ProxyReporter:
         if unsent != previous:
             self._republish(uid)
 
+    def set_withdrawal_blocked(self, uid: str, *, is_blocked: bool) -> None:
+        """Start or stop reporting whether a proxy's Job would replace the proxy."""
+        if is_blocked != (uid in self._blocked):
+            self._blocked ^= {uid}
+            self._republish(uid)
+
     def on_autoscaler_answer(self, uid: str) -> None:
         """Publish a proxy again, after an autoscaler accepted or refused the pod."""
         self._republish(uid)
@@ -162,8 +172,14 @@ class ProxyReporter:
 
     def _build_observation(self, pod: Pod) -> ProxyObserved:
         observed = observe_proxy(pod, self._keys, self._labels, is_target=self.is_target)
-        if (group := self.owners.complete_group(pod, observed.group)) is not observed.group:
+        is_blocked = observed.uid in self._blocked
+        if is_blocked and observed.group is None:
+            # The tracker reads only the Jobs of group members, so pass the pod as a group of one.
+            self.owners.complete_group(pod, Group(name=observed.name, size=1))
+        elif (group := self.owners.complete_group(pod, observed.group)) is not observed.group:
             observed = msgspec.structs.replace(observed, group=group)
+        if is_blocked and self.owners.is_replaceable(observed.uid):
+            observed = msgspec.structs.replace(observed, is_replaceable=True)
         if unsent := self._unsent.get(observed.uid):
             observed = msgspec.structs.replace(observed, unsent=unsent)
         if wants_target_identity(pod, self._keys):

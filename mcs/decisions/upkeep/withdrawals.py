@@ -3,10 +3,10 @@
     proxy deleted or gone, delegate may exist    PlacementWithdrawn, with the proxy's grace period
     proxy deleted, no delegate left              ProxyReleased
     an operator releases a deleted proxy         ProxyReleased, although its delegate may exist
-    deleted, target lost and out of service      the same
+    deleted, target lost and out of service      ProxyReleased, although its delegate may exist
     a silent target lacks the manifest           PlacementWithdrawn, only if it has not started
     withdrawn, and the manifest was never sent   PlacementWithdrawn, which revokes the placement
-    a replica's withdrawn delegate does not end  ProxyEvicted
+    a withdrawn delegate stays Terminating       ProxyEvicted, if a controller replaces the pod
     delegate deleted from outside mcs            ProxyEvicted
     a kubelet refused the delegate               PlacementWithdrawn, only if it has not started
     target removed                               ProxyReleased
@@ -34,7 +34,7 @@ from mcs.projections.proxy import Proxy, ReleaseState
 from mcs.projections.state import State
 
 _REPLICA_WORKLOADS: Final = ("Deployment/", "ReplicaSet/")
-"""The workloads that replace a pod at no cost, and while that pod is still terminating."""
+"""The workloads that replace any number of pods, even while those pods are still terminating."""
 
 
 def decide_withdrawals(state: State, budget: CycleBudget) -> bool:
@@ -104,7 +104,7 @@ def _decide_placement_end(state: State, placement: Placement) -> Decision | None
     if proxy is None or proxy.deleting or proxy.gone:
         return None
     if not placement.should_delegate_run:
-        is_due = _needs_replacement(state, placement)
+        is_due = _needs_replacement(state, proxy, placement)
         return _build_eviction(placement, TerminationCause.CANNOT_START) if is_due else None
     if placement.needs_proxy_eviction:
         return _build_eviction(placement, TerminationCause.DELEGATE_DELETED)
@@ -117,14 +117,14 @@ def _decide_placement_end(state: State, placement: Placement) -> Decision | None
     return None
 
 
-def _needs_replacement(state: State, withdrawn: Placement) -> bool:
+def _needs_replacement(state: State, proxy: Proxy, withdrawn: Placement) -> bool:
     """Return whether to evict a pod because the deletion of its unstarted delegate is overdue.
 
     Only the kubelet can confirm that no container has run, so the same pod cannot be placed again.
     """
-    is_blocked = withdrawn.deleting and bool(withdrawn.blocker) and not withdrawn.runs_locally
     is_replica = state.backlog.workloads.get(withdrawn.uid, "").startswith(_REPLICA_WORKLOADS)
-    return state.features.failover and is_blocked and is_replica and not withdrawn.evicted
+    is_due = withdrawn.is_withdrawal_blocked and not withdrawn.evicted
+    return state.features.failover and is_due and (is_replica or proxy.is_replaceable)
 
 
 def _build_eviction(placement: Placement, reason: TerminationCause) -> ProxyEvicted:

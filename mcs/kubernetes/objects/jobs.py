@@ -43,6 +43,7 @@ class _JobSpec(CamelCaseStruct, frozen=True, kw_only=True):
     backoff_limit: int = 6
     backoff_limit_per_index: int | None = None
     pod_failure_policy: _PodFailurePolicy = _PodFailurePolicy()
+    pod_replacement_policy: str = ""
 
 
 class _UncountedPods(CamelCaseStruct, frozen=True, kw_only=True):
@@ -111,6 +112,16 @@ def count_job_retries(pod: Metadata, job: BatchJob, job_set: JobSet | None = Non
     return min(
         _count_retries_after(action, pod, job, job_set) for action in _list_eviction_actions(job)
     )
+
+
+def replaces_terminating_pod(pod: Metadata, job: BatchJob) -> bool:
+    """Return whether a Job replaces a deleted pod without waiting for that pod to stop."""
+    spec = job.spec
+    if spec.pod_replacement_policy == "Failed" or spec.pod_failure_policy.rules:
+        return False
+    # All pods of the Job may be evicted at the same time, and each eviction counts as a failure.
+    pods = min(spec.parallelism, spec.completions or spec.parallelism)
+    return count_job_retries(pod, job) >= max(pods, 1)
 
 
 def _list_eviction_actions(job: BatchJob) -> list[str]:
