@@ -1,15 +1,18 @@
 """Lets gated and held pods start in their source after `mcs cluster off`, without an agent.
 
 A pod may lose its gate or its hold only if it has no delegate and cannot get one (invariant I1).
-A working agent knows that from the log. Without the log, it is known in two cases:
+An agent checks that in the log. The command cannot read the log, so it releases a pod in two cases:
 
-- The pod's hold belongs to no placement.
-- Every target has stopped creating delegates, and none of them has a delegate of the pod.
+- The pod's hold label shows that the pod has no placement.
+- Every target has stopped creating delegates, and none of them has a delegate of the pod. A
+  delegate may still have run and been deleted, so the pod's `restartPolicy` must also be `Always`.
 """
 
 from __future__ import annotations
 
 import asyncio
+import json
+import shlex
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
@@ -19,6 +22,7 @@ from typing import Final, NamedTuple
 from mcs.agent.executor.creations import IN_FLIGHT_TIMEOUT_S
 from mcs.agent.local_wait.hold_lists import WRITE_INTERVAL_S
 from mcs.agent.pod_state_writer import PodStateWriter
+from mcs.deployment.permissions import AGENT_APP
 from mcs.errors import ClusterError, Conflict, NotFound
 from mcs.install.checks.collectors.installation import read_lease_renew_time, read_switch
 from mcs.install.checks.collectors.preflight import fetch_caller_identity
@@ -33,6 +37,7 @@ from mcs.kubernetes.hold_list import (
 from mcs.kubernetes.kinds import LEASES, NAMESPACES, NODES, PODS, LeaseSpec, Pod
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pod_state import PodState, find_hold, get_pod_state
+from mcs.lifecycle.gate import build_wait_locally_patch
 from mcs.lifecycle.local_wait import is_allowed_in_source
 from mcs.names import Keys, format_placement_id
 from mcs.ports import Clock, Cluster
@@ -49,6 +54,10 @@ _MAX_LISTED: Final = 20
 _BLOCKED_STATES: Final = (PodState.GATED, PodState.HELD, PodState.DELEGATING)
 _NEEDS_MCS: Final = (
     "only mcs can place them. Switch mcs on, or create them again without the elect annotation"
+)
+_MAY_HAVE_RUN: Final = (
+    "they may have run in another cluster and been deleted there. The agent will check that when "
+    "it is back"
 )
 
 
@@ -72,7 +81,7 @@ class SwitchedCluster(NamedTuple):
 
 
 class WaitingPodReleaser:
-    """The step of `mcs cluster off` that releases the pods of one source, and reports the rest.
+    """The step of `mcs cluster off` that releases a source's waiting pods where that is safe.
 
     `agent` is a client with the identity of the source's agent. `clusters` are all clusters that
     the command has switched off.
@@ -133,7 +142,10 @@ class WaitingPodReleaser:
         )
 
     async def _read_virtual_nodes(self) -> tuple[set[str], dict[str, str]]:
-        """Return the names of the source's targets, and its cluster labels if it is a target."""
+        """Return the names of the source's targets, and the source's own cluster labels.
+
+        The labels are empty if the source cannot run pods itself.
+        """
         keys, targets, labels = self._keys, set[str](), dict[str, str]()
         for node in (await self._source.api.list(NODES, labels=keys.target_label)).items:
             targets.add((node.metadata.labels or {})[keys.target_label])
@@ -170,10 +182,14 @@ class WaitingPodReleaser:
             reason = f"they run in {name}. The agent will update their status"
             self._left[reason] += [pod for pod in pods if pod.metadata.uid in uids]
             pods = [pod for pod in pods if pod.metadata.uid not in uids]
-        await self._release_all(pods)
+        self._left[_MAY_HAVE_RUN] += [pod for pod in pods if not _always_restarts(pod)]
+        await self._release_all(list(filter(_always_restarts, pods)))
 
     async def _list_delegated_uids(self, target: SwitchedCluster) -> set[str] | None:
-        """Return the uids of the pods with a delegate in a target, or None if more may follow."""
+        """Return the uids of the pods with a delegate in a target.
+
+        Return None if the target's agent may still create delegates.
+        """
         if not await _wait_until_stopped(target, self._clock, _SILENCE_S + _CONFIRMATION_S):
             return None
         label = target.keys.proxy_uid_label
@@ -231,6 +247,27 @@ class WaitingPodReleaser:
                 self._progress.warn(
                     f"{context}: these pods stay Pending, because {reason}: {listed}"
                 )
+        if unproven := [pod for pod in self._left[_MAY_HAVE_RUN] if pod.metadata.uid in blocked]:
+            self._progress.warn(
+                f"{context}: if it is safe for a pod to run twice, release it with its command "
+                "below, and then run `mcs cluster off` again:\n"
+                + "\n".join(map(self._format_release_command, unproven))
+            )
+
+    def _format_release_command(self, pod: Pod) -> str:
+        """Return the kubectl command that releases a pod, and that fails if the pod has changed."""
+        source, meta = self._source, pod.metadata
+        patch = json.dumps(build_wait_locally_patch(pod, self._keys), separators=(",", ":"))
+        return (
+            f"kubectl --context {shlex.quote(source.context)} "
+            f"--as system:serviceaccount:{source.namespace}:{AGENT_APP} "
+            f"-n {meta.namespace} patch pod {meta.name} -p {shlex.quote(patch)}"
+        )
+
+
+def _always_restarts(pod: Pod) -> bool:
+    """Return whether Kubernetes itself would run a pod's containers again after they have ended."""
+    return (pod.spec.restart_policy or "Always") == "Always"
 
 
 async def _wait_until_stopped(cluster: SwitchedCluster, clock: Clock, timeout_s: float) -> bool:
@@ -248,7 +285,8 @@ async def _wait_until_stopped(cluster: SwitchedCluster, clock: Clock, timeout_s:
             return False
         await clock.sleep(_POLL_S)
         spec, confirmation = await _read_lease(cluster)
-        # A leader that has not joined the federation writes its own identity as the confirmation.
+        # A leader that has not joined the federation cannot create delegates, so its renewals do
+        # not count as activity. Such a leader writes its own identity as the confirmation.
         if spec != seen and spec.holder_identity and confirmation != spec.holder_identity:
             active_s = clock.monotonic()
         seen = spec

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import shlex
 import sys
 
 import pytest
@@ -97,6 +98,7 @@ async def switch_without_agents_and_nats(incident):
     federation.scheduler.kill()
     assert (await incident.create("gated"))["spec"]["schedulingGates"]
     await incident.create("gated-large", cpu="6")
+    await incident.create("gated-once", restartPolicy="Never")
     # A paused agent makes the webhook hang.
     federation.agents["c1"].pause()
     federation.agents["c2"].kill()
@@ -107,8 +109,10 @@ async def switch_without_agents_and_nats(incident):
     await incident.create("new")
     assert await incident.count_webhook_calls() == calls != {}
     federation.agents["c1"].kill()
-    assert "released: 2" in await incident.mcs("cluster off c1 c2")
-    for name in ("new", "gated"):
+    output = await incident.mcs("cluster off c1 c2")
+    assert "released: 2" in output
+    await incident.source.kubectl(*shlex.split(output.partition("kubectl --context c1")[2])[:9])
+    for name in ("new", "gated", "gated-once"):
         assert (await incident.wait_for_node(name)).startswith("home")
 
     for process in (federation.nats, federation.scheduler, *federation.agents.values()):

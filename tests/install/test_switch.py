@@ -2,17 +2,21 @@
 
 import asyncio
 import contextlib
+import json
+import shlex
 from unittest.mock import Mock
 
 import pytest
 
 from mcs.admission.registration import WEBHOOK, WebhookUrl, build_webhook_configuration
-from mcs.errors import BadSettings, Busy, Unreachable
+from mcs.errors import BadSettings, Busy, Forbidden, Unreachable
 from mcs.install.switch import switch_cluster
 from mcs.install.switch_release import WaitingPodReleaser
 from mcs.kubernetes.kinds import NAMESPACES, NODES, PODS, WEBHOOKS
 from mcs.kubernetes.pod_state import PodState, get_pod_state
+from mcs.ports import Patch
 from mcs.settings import LeaseSettings
+from tests.support.agent_federation import DELEGATE
 from tests.support.local_wait_federation import GANG, Federation
 from tests.support.members import KEYS
 from tools.polling import eventually
@@ -174,6 +178,44 @@ async def test_a_pod_with_a_delegate_keeps_its_gate(has_virtual_node):
 
         assert "they run in c2" in await switch(world, "c1 c2")
         assert await read_state(world) is PodState.GATED
+
+
+@pytest.mark.parametrize("policy", ["Never", "OnFailure"])
+async def test_a_pod_that_may_have_completed_elsewhere_needs_the_printed_command(policy):
+    async with running() as world:
+        await crash(world, "kubelet")
+        await world.create(cpu="1", restartPolicy=policy)
+        await eventually(world.delegate)
+        await crash(world, "c1", "scheduler")
+        world.start("kubelet")
+        await asyncio.sleep(10)
+        await world.target.delete(PODS, DELEGATE, namespace="default", grace_s=0)
+
+        *command, patch = shlex.split((await switch(world, "c1 c2")).splitlines()[-1])
+
+        assert await read_state(world) is PodState.GATED
+        assert " ".join(command).endswith("-n default patch pod a -p")
+        await world.source.patch(
+            PODS, "a", json.loads(patch), namespace="default", type=Patch.STRATEGIC
+        )
+        assert await read_state(world) is PodState.WAITING
+
+
+async def test_a_target_without_a_virtual_node_gets_no_pod_that_the_command_would_miss():
+    async def refuse(request):
+        if request.kind is NODES and request.verb == "create":
+            raise Forbidden("no", code=403)
+
+    world = Federation()
+    world.source.before = refuse
+    async with world.running():
+        await world.create(cpu="1")
+        await asyncio.sleep(10)
+        assert "pod.placed" in world.log()
+        assert await world.delegate() is None
+
+        world.source.before = None
+        await world.wait_for(lambda pod: pod.status.phase == "Running")
 
 
 @pytest.mark.parametrize("error", [Busy("slow down", code=429), Unreachable("no response")])

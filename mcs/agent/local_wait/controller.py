@@ -69,8 +69,8 @@ class _WaitRecord:
     Attributes:
         trusts_gate: Whether no delayed request can remove the gate. The pod was created after this
             agent became the leader, and this agent has never tried to remove its gate.
-        situation: The facts whose change counts as progress.
-        idle_since_s: The time at which that situation began.
+        situation: A summary of the pod's placement, deferral, other gates and deletion.
+        idle_since_s: The time at which `situation` last changed.
         readmitted_at_s: The time at which the scheduler stopped keeping the pod out of its source.
         patched_version: The last resourceVersion that this controller has patched.
         ended_hold: The value of the hold label that this controller has removed for good.
@@ -125,8 +125,7 @@ class LocalWaitController:
         uid = pod.metadata.uid
         if get_phase(pod).ended:
             return False
-        # The scheduler may have placed the pod before it read the report of the switch.
-        if self._context.switch.is_off and placement.stage is PlacementStage.DECIDED:
+        if placement.stage is PlacementStage.DECIDED and not self._may_delegate(placement.target):
             return False
         state, record = get_pod_state(pod, self._keys), self._records.get(uid)
         if state is PodState.GATED and record is not None and record.trusts_gate:
@@ -135,6 +134,12 @@ class LocalWaitController:
             return True
         is_held = find_hold(pod, self._keys) == placement.id and not pod.spec.node_name
         return is_held and self._holds.is_verified(uid, placement.id)
+
+    def _may_delegate(self, target: str) -> bool:
+        # `mcs cluster off` uses the virtual nodes to find the clusters that may have delegates.
+        has_node = format_virtual_node_name(target) in self._context.nodes.virtual
+        # The scheduler may have placed a pod before the log showed that mcs is switched off.
+        return has_node and not self._context.switch.is_off
 
     def _on_pod(self, event: PodEvent) -> None:
         uid, pod = event.pod.metadata.uid, event.after
@@ -297,7 +302,7 @@ class LocalWaitController:
         )
 
     def _update_record(self, record: _WaitRecord, log: ProxyView, now_s: float) -> None:
-        """Restart a proxy's timers, and monitor the scheduler while it keeps the proxy out."""
+        """Update a proxy's timers, and track whether the scheduler keeps it out of its source."""
         pod = log.proxy
         situation = (
             (log.latest.id, log.latest.live) if log.latest else None,

@@ -105,7 +105,9 @@ class SourcePodManifestFetcher:
         if since_s is None or self._clock.monotonic() < since_s + FETCH_TIMEOUT_S:
             return ""
         reason = self._source_errors.get(
-            placement.source, "the pod does not exist there, keeps changing, or cannot be held"
+            placement.source,
+            "the pod does not exist there, keeps changing, or cannot be held, "
+            "or the virtual node of this cluster is missing there",
         )
         return f"cannot fetch the pod manifest from cluster {placement.source}: {reason}"
 
