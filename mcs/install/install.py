@@ -23,6 +23,7 @@ from mcs.install.checks.collectors.installation import read_switch
 from mcs.install.checks.collectors.preflight import run_preflight_checks
 from mcs.install.checks.off_switch import format_switch_command
 from mcs.install.federation_identity import check_federation
+from mcs.install.hold_lists import remove_outdated_hold_lists
 from mcs.install.kept_access import (
     describe_missing_query_binding,
     keep_namespace_access,
@@ -314,6 +315,7 @@ async def _install_site(
     secrets: Sequence[Json],
     progress: InstallProgress,
 ) -> None:
+    await remove_outdated_hold_lists(site)
     await create_namespaces(site, [*options.open, *options.shared])
     namespaces = [each for each in objects if each["kind"] == "Namespace"]
     # Apply the opened namespaces last, because their annotation records the granted access. If the

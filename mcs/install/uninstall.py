@@ -22,6 +22,7 @@ from mcs.deployment.nats_server import SERVER_NAMESPACE
 from mcs.deployment.placement_queries import is_query_binding
 from mcs.errors import BadSettings, NotFound
 from mcs.install.federation_identity import compare_credentials
+from mcs.install.hold_lists import remove_hold_lists
 from mcs.install.kept_access import GRANTED_ANNOTATION
 from mcs.install.nats import find_cluster_hosting_nats
 from mcs.install.ownership import (
@@ -215,14 +216,6 @@ async def remove_from_cluster(site: InstallationSite, progress: InstallProgress)
     names = {each.metadata.name for each in enabled}
     await site.apply(map(build_namespace, sorted(names.difference(unused))))
     progress.done(f"Removed mcs from {site.name}")
-
-
-async def remove_hold_lists(site: InstallationSite) -> None:
-    """Remove the lists of held pods from all Namespaces."""
-    key = Keys(site.domain).hold_list
-    patch = {"metadata": {"labels": {key: None}, "annotations": {key: None}}}
-    for namespace in (await site.api.list(NAMESPACES, labels=key)).items:
-        await site.api.patch(NAMESPACES, namespace.metadata.name, patch)
 
 
 async def remove_created_namespaces(site: InstallationSite, progress: InstallProgress) -> None:
