@@ -1,4 +1,4 @@
-"""The only module that changes the marks of a pod in its source cluster."""
+"""The only module that changes the gate, the hold and the other marks of mcs on a source's pods."""
 
 from __future__ import annotations
 
@@ -30,12 +30,16 @@ class PodStateWriter:
         self._keys = keys
 
     async def wait_locally(self, pod: Pod) -> None:
-        """Let the source bind a pod that mcs may still move. No delegate of the pod may exist."""
+        """Let the source bind a pod while mcs keeps searching. The pod must have no delegate."""
         self._check(pod, PodAction.WAIT_LOCALLY)
-        await patch_pod(self._cluster, pod, gate.build_wait_locally_patch(pod, self._keys))
+        await patch_pod(self._cluster, pod, self.build_wait_locally_patch(pod))
+
+    def build_wait_locally_patch(self, pod: Pod) -> Json:
+        """Return the patch that `wait_locally` sends, which an administrator can also apply."""
+        return gate.build_wait_locally_patch(pod, self._keys)
 
     async def hold(self, pod: Pod, placement: str = "", *, replace_gate: bool = False) -> None:
-        """Keep the source from binding a pod, for a placement or until the pod gets one."""
+        """Keep the source from binding a pod. `placement` is empty if the pod is not placed yet."""
         self._check(pod, PodAction.REPLACE_GATE if replace_gate else PodAction.HOLD)
         patch = gate.build_hold_patch(pod, placement, self._keys, replace_gate=replace_gate)
         await patch_pod(self._cluster, pod, patch)

@@ -37,7 +37,6 @@ from mcs.kubernetes.hold_list import (
 from mcs.kubernetes.kinds import LEASES, NAMESPACES, NODES, PODS, LeaseSpec, Pod
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pod_state import PodState, find_hold, get_pod_state
-from mcs.lifecycle.gate import build_wait_locally_patch
 from mcs.lifecycle.local_wait import is_allowed_in_source
 from mcs.names import Keys, format_placement_id
 from mcs.ports import Clock, Cluster
@@ -257,7 +256,7 @@ class WaitingPodReleaser:
     def _format_release_command(self, pod: Pod) -> str:
         """Return the kubectl command that releases a pod, and that fails if the pod has changed."""
         source, meta = self._source, pod.metadata
-        patch = json.dumps(build_wait_locally_patch(pod, self._keys), separators=(",", ":"))
+        patch = json.dumps(self._writer.build_wait_locally_patch(pod), separators=(",", ":"))
         return (
             f"kubectl --context {shlex.quote(source.context)} "
             f"--as system:serviceaccount:{source.namespace}:{AGENT_APP} "
