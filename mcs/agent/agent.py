@@ -137,7 +137,7 @@ class Agent:
                 task.cancel()
 
     def _confirm_switch(self) -> dict[str, str | None]:
-        """Return the Lease annotation that shows `mcs cluster off` that no delegates are created.
+        """Return the Lease annotation that confirms that this agent creates no more delegates.
 
         A leader that has not joined the federation, for example because NATS is down, does not
         watch the switch. It creates no delegates either, and writes its identity instead.

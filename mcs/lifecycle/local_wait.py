@@ -133,7 +133,7 @@ class WaitLocally(msgspec.Struct, frozen=True):
 
 
 class HoldPod(msgspec.Struct, frozen=True):
-    """The step that holds a pod for its placement, if any. It can also replace the gate."""
+    """The step that sets a pod's hold label, and also removes its gate if `replace_gate` is set."""
 
     placement: str = ""
     replace_gate: bool = False
@@ -298,7 +298,7 @@ def _wait_or_hold(view: WaitView, state: PodState) -> WaitStep | None:
 
 
 def _get_time_barred_s(view: WaitView, deferred: PodDeferred | None) -> float:
-    """Return for how much longer the source must not bind a pod, or infinity without a limit."""
+    """Return the seconds until the source may bind a pod, or infinity if there is no time limit."""
     if not _is_source_permitted(view, deferred):
         return math.inf
     obeys_scheduler = view.has_scheduler or not view.falls_back

@@ -27,7 +27,7 @@ from mcs.runtime.workqueue import WorkQueue
 RETRY_S: Final = 10.0
 """The longest delay before an eviction that a PodDisruptionBudget has denied is requested again."""
 FIRST_RETRY_S: Final = 1.0
-"""The first such delay. It is short, because a budget counts a new member a little late."""
+"""The first retry delay, which is short because a budget may not have counted a new member yet."""
 _logger = logging.getLogger(__name__)
 
 

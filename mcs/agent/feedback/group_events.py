@@ -54,7 +54,7 @@ class GroupStateReporter:
             self._changes[key] = stored.sequence, event
             self._queue.add(key)
         elif isinstance(event, PodPlaced):
-            # A placed member loses its deferral, which has shown the command so far.
+            # The member's deferral showed the command, but a placement ends that deferral.
             for key, (_, change) in self._changes.items():
                 if change.uid == event.uid:
                     self._queue.add(key)
@@ -67,7 +67,8 @@ class GroupStateReporter:
         if placement is not None and (event.recovery.obstacle or not placement.started):
             message = f"its group {format_recovery(event.recovery, event.namespace, event.name)}"
             reason = f"Group{event.recovery.state.capitalize()}"
-            # The sequence gives a state that returns a new Event, so the newest Event is current.
+            # With the sequence, a group that returns to an earlier state gets a new Event. The
+            # newest Event thus always shows the current state.
             notice = ProxyNotice(
                 type="Warning", reason=reason, message=message[:MAX_MESSAGE], about=str(sequence)
             )

@@ -33,7 +33,7 @@ from mcs.runtime.informers.informer import Informer
 from mcs.runtime.informers.namespaces import NamespaceInformer
 from mcs.runtime.workqueue import WorkQueue
 
-# Up to this many pods with the hold label cost a Binding too little to justify a list.
+# A namespace with at most this many held pods gets no list, because its Bindings are still fast.
 FEW_PODS: Final = 10
 # Kubernetes allows 256 KiB for all annotations of an object. The rest is left to other clients.
 MAX_ANNOTATION_BYTES: Final = 240 * 1024
@@ -43,7 +43,7 @@ WRITE_INTERVAL_S: Final = 1.0
 KEEP_EMPTY_S: Final = 600.0
 # A refusal can be temporary, and an outdated list delays pods, so the retry must come soon.
 REFUSED_RETRY_S: Final = 5.0
-# Without a list, a refusal only leaves the Bindings slow.
+# If the Namespace has no list yet, a refused write blocks no pod, so the retry can wait.
 REFUSED_CREATION_RETRY_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
@@ -91,7 +91,7 @@ class HoldListController:
             await self._queue.run()
 
     async def is_hold_durable(self, pod: Pod) -> bool:
-        """Return whether neither the present list nor any later list can omit a pod's hold.
+        """Return whether the current list, if any, and all later lists contain a pod's hold.
 
         Raises:
             ClusterError: The Namespace could not be read.
@@ -159,7 +159,7 @@ class HoldListController:
         return delay_s
 
     def _plan_next_list(self, namespace: Metadata, record: _ListRecord) -> HoldList:
-        """Return the list that a namespace needs next, at most one stage from its stored list."""
+        """Return the next list to write to a Namespace. A write never skips the stage `PARTIAL`."""
         pods, now_s = self._pods.objects.get(namespace.name, {}), self._clock.monotonic()
         entries = frozenset(entry for _, entry in pods.values() if entry)
         record.empty_since_s = math.inf if pods else min(record.empty_since_s, now_s)

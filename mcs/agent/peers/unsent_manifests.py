@@ -88,7 +88,7 @@ class UnsentManifestTracker:
         return uid in self._unsent and get_features(self._context.cluster_status.schema).failover
 
     def admit_request(self, placement: Placement, *, may_send: bool) -> bool:
-        """Record a request, and return whether to send the manifest, which then counts as sent.
+        """Return whether to send a requested manifest. If so, record the manifest as sent.
 
         `may_send` is false if the source's own scheduler could still bind the pod.
         """
@@ -97,7 +97,8 @@ class UnsentManifestTracker:
         is_current = self._is_caught_up() and context.is_leader()
         if not (may_send and is_current and placement.should_delegate_run):
             return False
-        # Until the target has given up a revoked placement, the request can be for that placement.
+        # The request may belong to an earlier, revoked placement in the same target. Send nothing
+        # until the target has reported the end of that placement.
         if any(
             each.is_revoked and each.target == target and not each.stage.is_final
             for each in self._ledger.list_attempts(uid)
