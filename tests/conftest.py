@@ -69,6 +69,13 @@ def pytest_collection_finish():
     gc.freeze()
 
 
+@pytest.fixture
+def caplog(caplog):
+    """Collect the garbage of earlier tests first, because asyncio logs errors for leaked tasks."""
+    gc.collect()
+    return caplog
+
+
 def pytest_runtest_teardown(item):
     """Collect a test's garbage while its own filter for warnings still applies."""
     if any("Unraisable" in mark.args[0] for mark in item.iter_markers("filterwarnings")):

@@ -1,7 +1,5 @@
 """Processing time is linear in the size of a pod, so one large pod cannot delay others."""
 
-import sys
-
 import pytest
 
 from mcs.admission.elected_pods import PodRefusal, admit_pod
@@ -13,6 +11,7 @@ from mcs.kubernetes.pods.tolerations import (
 )
 from mcs.kubernetes.pods.user_pod import LIMIT_RANGER_ANNOTATION, reconstruct_user_pod
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
+from tests.support.call_counts import count_calls
 
 MANY = 1000
 
@@ -59,22 +58,6 @@ def test_long_lists_in_a_pod_are_compared_in_linear_time(work):
     assert Compared.count < 20 * MANY
 
 
-def calls(work):
-    """Return the number of Python function calls that `work` makes."""
-    count = 0
-
-    def see(_, event, __):
-        nonlocal count
-        count += event == "call"
-
-    sys.setprofile(see)
-    try:
-        work()
-    finally:
-        sys.setprofile(None)
-    return count
-
-
 def test_managed_fields_of_many_clients_are_processed_in_linear_time():
     def applied(number):
         fields = [
@@ -85,7 +68,7 @@ def test_managed_fields_of_many_clients_are_processed_in_linear_time():
         annotations = {**ELECTED, LIMIT_RANGER_ANNOTATION: "set"}
         metadata = {"name": "a", "annotations": annotations, "managedFields": fields}
         proxy = as_read(admitted({"metadata": metadata, "spec": {"containers": containers}}))
-        return calls(lambda: reconstruct_user_pod(proxy, KEYS))
+        return count_calls(lambda: reconstruct_user_pod(proxy, KEYS), events=("call",))
 
     assert applied(400) < 5 * applied(100)
 

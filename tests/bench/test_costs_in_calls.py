@@ -5,8 +5,6 @@ grows with the number of clusters, nodes or waiting pods. The cost of a single c
 invisible here, and `bench/` measures it.
 """
 
-import sys
-
 import pytest
 from msgspec.structs import replace
 
@@ -30,6 +28,7 @@ from mcs.events import subjects
 from mcs.events.constraints import Constraints, NodeSelectorTerm, Preference, Requirement
 from mcs.events.decisions import DEFAULT_POLICY, Policy
 from mcs.events.observations import PodGone
+from tests.support.call_counts import count_calls
 
 # Costs within this factor count as equal. The slack is needed because a cycle's fixed cost is
 # spread over its pods.
@@ -40,22 +39,6 @@ DEFAULT_SETTINGS = {
     "score": DEFAULT_POLICY.score,
     "reserve_after_s": DEFAULT_POLICY.reserve_after_s,
 }
-
-
-def calls(work):
-    """Return the number of function calls that `work` makes."""
-    count = 0
-
-    def see(_, event, __):
-        nonlocal count
-        count += event in ("call", "c_call")
-
-    sys.setprofile(see)
-    try:
-        work()
-    finally:
-        sys.setprofile(None)
-    return count
 
 
 def federation(clusters, nodes, **policy):
@@ -93,7 +76,7 @@ def changes(feed, nodes, count):
 def per_event(nodes, count=400):
     _, feed, fold = federation(2, nodes)
     changes(feed, nodes, count)
-    return calls(fold) / count
+    return count_calls(fold) / count
 
 
 def per_placement(clusters, nodes, pods=320, kind="plain", **policy):
@@ -112,7 +95,9 @@ def per_placement(clusters, nodes, pods=320, kind="plain", **policy):
     core.settle()
     arrive(32, pods)
     placed = []
-    count = calls(lambda: placed.extend(event for cycle in core.settle() for event in cycle.placed))
+    count = count_calls(
+        lambda: placed.extend(event for cycle in core.settle() for event in cycle.placed)
+    )
     assert len(placed) == pods
     return count / pods
 
@@ -127,7 +112,7 @@ def per_idle_cycle(waiting):
     )
     fold()
     core.settle()
-    return calls(core.cycle)
+    return count_calls(core.cycle)
 
 
 def test_calls_of_python_and_c_functions_are_counted_exactly():
@@ -135,8 +120,8 @@ def test_calls_of_python_and_c_functions_are_counted_exactly():
         len("")
         len("")
 
-    assert calls(twice) - calls(lambda: None) == 2
-    assert calls(twice) == calls(twice)
+    assert count_calls(twice) - count_calls(lambda: None) == 2
+    assert count_calls(twice) == count_calls(twice)
 
 
 def test_folding_an_event_takes_fewer_than_30_function_calls():
@@ -152,7 +137,7 @@ def test_folding_a_pod_of_a_full_resync_takes_fewer_than_30_function_calls():
     pods = [build_pod_observed(number, make_node_name(number % 50)) for number in range(1000)]
     feed.resync("c0001", subjects.CAPACITY, [*(build_node_observed(n) for n in range(50)), *pods])
 
-    assert calls(fold) / 1050 < 30
+    assert count_calls(fold) / 1050 < 30
 
 
 def test_folding_pods_in_columnar_format_takes_fewer_function_calls_than_one_event_per_pod():
@@ -161,7 +146,7 @@ def test_folding_pods_in_columnar_format_takes_fewer_function_calls_than_one_eve
     for events in ([*to_columnar_events(iter(pods))], pods, [*to_columnar_events(iter(pods))]):
         _, feed, fold = federation(1, 50)
         feed.resync("c0001", subjects.CAPACITY, events)
-        counts.append(calls(fold))
+        counts.append(count_calls(fold))
 
     # The first count is discarded, because it includes the initialization of numpy.
     _, one_by_one, in_columns = counts
@@ -223,7 +208,7 @@ def count_calls_with_overdue_pods(clusters, nodes, **policy):
         pod = replace(build_pod_observed(1, make_node_name(1)), requests={"cpu": 200})
         feed.observe(name, subjects.CAPACITY, pod)
     fold()
-    return calls(core.cycle)
+    return count_calls(core.cycle)
 
 
 def count_calls_for_reservations(clusters, nodes):
@@ -262,7 +247,7 @@ def per_preference(nodes, pods=20):
 
     feed.observe("c0001", subjects.PROXY, *map(preferring, range(pods)))
     fold()
-    return calls(core.settle) / pods
+    return count_calls(core.settle) / pods
 
 
 def test_a_host_preference_costs_about_one_function_call_per_node():
