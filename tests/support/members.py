@@ -11,6 +11,7 @@ import msgspec
 from mcs.adapters.process.clock import SystemClock
 from mcs.admission.elected_pods import admit_pod
 from mcs.agent.observer.publisher import ObservationPublisher
+from mcs.agent.local_wait.holds import HoldVerifier
 from mcs.agent.off_switch import OffSwitch
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.errors import NoAnswer
@@ -182,6 +183,7 @@ class Member:
             "objects": ReferencedObjectInformer(self.cluster, self.clock),
             "cluster_status": self.cluster_status,
             "switch": OffSwitch("mcs-system", KEYS),
+            "holds": HoldVerifier(self.cluster, self.log.clock, KEYS),
             "observer": SimpleNamespace(proxies=proxies),
         }
         return SimpleNamespace(**shared | more)
