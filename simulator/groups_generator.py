@@ -16,6 +16,8 @@ from simulator.hidden_rules_generator import compute_fault_phase_s, draw_short_f
 from simulator.plan import BreakStarts, Burst, Operation, Plan, Upgrade
 
 _START_S: Final = 4.0
+# By this age, agents have cleaned up their records of a pod.
+_OLD_AGE_S: Final = 130.0
 _LAST_SCHEMA_WITHOUT_RECOVERY: Final = 12
 _NODE_MILLI: Final = 1000
 # A member needs a whole node or half of a node, and leaves room for a Ray head.
@@ -33,7 +35,10 @@ def generate_groups_plan(seed: int, random: Random) -> Plan:
     """Generate one or two groups in clusters that have hardly more nodes than a group needs."""
     replicas = random.choice((2, 2, 3, 3, 4))
     clusters = _draw_clusters(random, replicas)
-    workload = _draw_life(random, _draw_group(random, "a", replicas))
+    group = _draw_group(random, "a", replicas)
+    if seed % 10 == 4 and group.kind == "StatefulSet":
+        group = replace(group, size=0)
+    workload = _draw_life(random, group)
     if random.random() < 0.15:
         workload += _draw_life(random, _draw_group(random, "b", 2))
     if random.random() < 0.3:
@@ -45,6 +50,9 @@ def generate_groups_plan(seed: int, random: Random) -> Plan:
     groups = [each for each in workload if isinstance(each, GroupWorkload)]
     if seed % 20 == 19 and all(each.kind in {*_ROLLING_KINDS, "RayCluster"} for each in groups):
         workload.append(Upgrade(at_s=_START_S + 4, for_s=1.0, agents=_LAST_SCHEMA_WITHOUT_RECOVERY))
+    if seed % 20 == 11:
+        faults = [replace(each, at_s=each.at_s + _OLD_AGE_S) for each in faults]
+        workload = [e if e in groups else replace(e, at_s=e.at_s + _OLD_AGE_S) for e in workload]
     return Plan(
         seed=seed,
         clusters=clusters,
@@ -132,7 +140,7 @@ def _draw_update(random: Random, group: GroupWorkload, at_s: float) -> UpdateGro
     if group.kind not in _ROLLING_KINDS:
         return scaled
     replicas = group.replicas + random.choice((-1, 1))
-    resized = replace(rollout, replicas=replicas, size=replicas if group.size > 1 else 1)
+    resized = replace(rollout, replicas=replicas, size=replicas if group.size > 1 else group.size)
     changed = replace(rollout, milli=random.choice(_MEMBER_MILLI))
     return random.choice((scaled, resized, resized, changed, changed))
 

@@ -167,12 +167,15 @@ class Controller:
         metadata = {"name": f"{name}-{ordinal}-{len(self.members)}", "annotations": annotations}
         resources = {"requests": {"cpu": f"{self.get_milli(ordinal, revision)}m"}}
         toleration = {"key": NOT_READY_TAINT, "operator": "Exists", "effect": "NoExecute"}
+        container: Json = {"name": "main", "image": f"work:{revision}", "resources": resources}
         spec = {
             "restartPolicy": "Never" if self.spec.kind in {"Job", "JobSet"} else "Always",
             "terminationGracePeriodSeconds": 2,
             "tolerations": [{**toleration, "tolerationSeconds": 2}],
-            "containers": [{"name": "main", "image": f"work:{revision}", "resources": resources}],
+            "containers": [container],
         }
+        if self.spec.kind == "StatefulSet" and not size:
+            spec["subdomain"], container["args"] = name, [f"--join={name}-0.{name}"]
         return {"metadata": metadata | self._build_metadata(ordinal, revision), "spec": spec}
 
     def _build_metadata(self, ordinal: int, revision: int) -> Json:

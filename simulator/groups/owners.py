@@ -179,6 +179,7 @@ class GroupOwners:
         succeeded = spec.replicas - len(group.list_ordinals())
         has_size = spec.kind in {"Job", "JobSet"} and 0 < spec.size <= running + succeeded
         is_elastic = spec.kind == "RayCluster" and running >= spec.size
+        is_elastic |= spec.kind == "StatefulSet" and not spec.size
         return "the members still did useful work" if running and (has_size or is_elastic) else ""
 
     def _build_violation(self, group: Controller, problem: str) -> Violation:

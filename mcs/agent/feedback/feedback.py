@@ -459,7 +459,8 @@ class ProxyFeedbackController:
         absent_before: set[str] = set()
         while True:
             await self._clock.sleep(CLEANUP_INTERVAL_S)
-            absent = self._views.list_proxy_uids() - self._pods.proxies.keys()
+            # A local pod keeps its placements, because it may have to leave with its group.
+            absent = {uid for uid in self._views.list_proxy_uids() if self._pods.get(uid) is None}
             for uid in absent & absent_before if self._pods.synced.is_set() else ():
                 self._views.forget(uid)
                 self._results.forget(uid)
