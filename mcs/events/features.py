@@ -43,6 +43,7 @@ class SchemaFeatures(NamedTuple):
         overdue_objects: An inferred group waits for a member that lacks a ConfigMap or a Secret.
         failover: Failed and silent clusters come last, and a placement can be revoked.
         group_recovery: A group that runs only in part restarts in a cluster where it fits.
+        patient_evictions: Evictions do not count as denied while their group makes progress.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -70,6 +71,7 @@ class SchemaFeatures(NamedTuple):
     overdue_objects: Annotated[bool, 13]
     failover: Annotated[bool, 13]
     group_recovery: Annotated[bool, 13]
+    patient_evictions: Annotated[bool, 14]
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

@@ -145,7 +145,7 @@ class GroupRecords:
         )
 
     def record_eviction(self, key: GroupKey, now_ms: int) -> None:
-        """Restart the time limit of a recovering run, because the eviction of a member is due."""
+        """Restart the time limit of a recovering run, because an eviction is due or has ended."""
         if (record := self.recovering.get(key)) is not None:
             record.since_ms = now_ms
             self._recovering_digest.mark_changed(key)

@@ -260,6 +260,7 @@ def _fold_delegate(
     assert placement is not None
     if placement.stage >= ENDED and not had_ended:
         _record_gang_success(state, placement)
+        _record_finished_eviction(state, placement)
     # A revocation has already ended its attempt, and the pod may run elsewhere by now.
     if not placement.is_revoked:
         _apply_delegate_report(state, placement, event)
@@ -319,6 +320,13 @@ def _record_gang_success(state: ProjectionTables, placement: Placement) -> None:
         and not (placement.deleting or proxy.deleting)
     ):
         state.groups.record_success(proxy.group_key[:3], proxy.group.owner)
+
+
+def _record_finished_eviction(state: ProjectionTables, placement: Placement) -> None:
+    """Count the end of an evicted member as progress of its group's restart or move."""
+    proxy, failure = state.backlog.proxies.get(placement.uid), placement.gang_failure
+    if failure and failure.evicts and proxy is not None and state.features.patient_evictions:
+        state.groups.record_eviction(proxy.group_key, state.elapsed_ms)
 
 
 def _record_run(state: ProjectionTables, placement: Placement) -> None:

@@ -32,7 +32,7 @@ OF_GROUPS = (
     ),
     build_defect(
         "denied evictions are not reported",
-        Edit(GroupLifecycle._note_denied_evictions, "if denied and", "if False and"),
+        Edit(GroupLifecycle._note_denied_evictions, "if each.is_due_for_eviction]", "if False]"),
     ),
     build_defect(
         "a placed member of a blocked group names no command",

@@ -46,6 +46,8 @@ _HOLD_MS: Final = 2000
 """The time that an agent gets to hold the waiting members, before evictions free local nodes."""
 _RECOUNT_MS: Final = 5000
 """The time within which an agent reports the retries that a Job has left after losing a pod."""
+_EVICTION_RETRY_S: Final = 15
+"""The time within which an agent repeats a denied eviction, and reports a success."""
 
 _OVERDUE: Final = GroupRecovery(state=DEGRADED, is_overdue=True)
 
@@ -173,7 +175,11 @@ class GroupLifecycle:
     def _note_denied_evictions(self, group: GroupView, record: RecoveryRecord) -> GroupRecovery:
         recovery = GroupRecovery(state=record.recovery.state, target=record.recovery.target)
         denied = [each for each in group.leaving if each.is_due_for_eviction]
-        if denied and self._is_late(group, record.since_ms):
+        if (
+            denied
+            and self._is_late(group, record.since_ms)
+            and not _may_budget_recover(group, record)
+        ):
             return add_obstacle(recovery, GroupObstacle.EVICTION_DENIED, group, denied)
         return recovery
 
@@ -264,6 +270,15 @@ def _awaits_node(group: GroupView, since_ms: int) -> bool:
     limits_s = [get_scale_up_timeout_s(group.state, each) for each in group.stuck]
     limits_s += [NODE_PROVISION_TIMEOUT_S for each in group.waiting if each.awaits_node]
     return group.state.elapsed_ms - since_ms < max(limits_s, default=0) * 1000
+
+
+def _may_budget_recover(group: GroupView, record: RecoveryRecord) -> bool:
+    """Return whether denied evictions may soon succeed without the help of a person."""
+    state = group.state
+    # A PodDisruptionBudget counts a new member only once that member is ready.
+    is_starting = not all(_is_ready(each) for each in group.active if not record.must_leave(each))
+    limit_s = max(_EVICTION_RETRY_S, state.policy.grow_within_s if is_starting else 0)
+    return state.features.patient_evictions and state.elapsed_ms - record.since_ms < limit_s * 1000
 
 
 def _runs_while_switched_off(group: GroupView) -> bool:

@@ -156,6 +156,36 @@ def test_a_member_that_its_user_pinned_keeps_the_group_in_place():
     assert wait_for_evictions(world, 0) == ["a0", "a1", "a2"]
 
 
+def test_a_budget_that_allows_one_eviction_after_another_is_no_obstacle():
+    gang = {**REPLICAS, "size": 4}
+    world = lose_node(gang)
+    wait_for_evictions(world, 61)
+    world.report("b3", status=READY)
+    assert wait_for_evictions(world, 0) == ["a0", "a1", "a2"]
+    wait_for_evictions(world, 40)
+    delete(world, "a0")
+    world.create("b0", **gang)
+    assert world.place() == {"b0": "c3"}
+    world.report("b0", status=READY)
+
+    wait_for_evictions(world, 40)
+    assert get_recovery(world).obstacle is None
+    wait_for_evictions(world, 40)
+    assert get_recovery(world).obstacle is GroupObstacle.EVICTION_DENIED
+
+
+def test_a_budget_that_waits_for_a_new_member_to_become_ready_is_no_obstacle():
+    world = lose_node({**REPLICAS, "size": 4})
+    wait_for_evictions(world, 61)
+    world.report("b3")
+    assert wait_for_evictions(world, 0) == ["a0", "a1", "a2"]
+
+    wait_for_evictions(world, 300)
+    assert get_recovery(world).obstacle is None
+    wait_for_evictions(world, 300)
+    assert get_recovery(world).obstacle is GroupObstacle.EVICTION_DENIED
+
+
 def test_denied_evictions_are_reported_and_end_if_the_old_cluster_gets_room():
     world = lose_node(JOB)
     wait_for_evictions(world, 61)
