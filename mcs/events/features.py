@@ -44,6 +44,7 @@ class SchemaFeatures(NamedTuple):
         failover: Failed and silent clusters come last, and a placement can be revoked.
         group_recovery: A group that runs only in part restarts in a cluster where it fits.
         patient_evictions: Evictions do not count as denied while their group makes progress.
+        inferred_rollouts: Outdated members do not keep an inferred group from starting.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -72,6 +73,7 @@ class SchemaFeatures(NamedTuple):
     failover: Annotated[bool, 13]
     group_recovery: Annotated[bool, 13]
     patient_evictions: Annotated[bool, 14]
+    inferred_rollouts: Annotated[bool, 14]
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

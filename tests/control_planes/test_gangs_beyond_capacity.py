@@ -190,6 +190,39 @@ async def test_a_stateful_set_of_group_size_1_stays_in_one_cluster(federation, n
         await source.kubectl("delete", *scope)
 
 
+async def test_replicas_that_name_each_other_stay_in_one_cluster(federation, namespace):
+    source, joins = federation.planes["c1"], {"args": ["--join=db-0.db:2380"]}
+    await source.apply(stateful_set(namespace, cpu="7", container=joins))
+
+    await wait_for(federation, namespace, ["c2"] * 3)
+    await source.kubectl("delete", "statefulset/db", "--namespace", namespace)
+
+
+@pytest.mark.parametrize("kind", ["StatefulSet", "Deployment"])
+async def test_a_rollback_gives_the_old_revision_the_highest_number(federation, namespace, kind):
+    source, scope = federation.planes["c1"], (f"{kind}/db", "--namespace", namespace)
+    workload = stateful_set(namespace, replicas=1, annotations=in_group(1)) | {"kind": kind}
+    if kind == "Deployment":
+        del workload["spec"]["serviceName"]
+    await source.apply(workload)
+
+    async def read_revision(number):
+        def find(state):
+            groups = [e.group for e in state.backlog.proxies.values() if e.namespace == namespace]
+            return {each.revision for each in groups if each.revision_number == number}
+
+        await source.kubectl("rollout", "status", "--timeout=90s", *scope)
+        async with replayed_log(federation) as log:
+            return await log.read_to(f"revision {number}", find)
+
+    first = await read_revision(1)
+    await source.kubectl("rollout", "restart", *scope)
+    assert await read_revision(2) != first
+    await source.kubectl("rollout", "undo", *scope)
+    assert await read_revision(3) == first
+    await source.kubectl("delete", *scope)
+
+
 async def test_a_stateful_set_that_fits_nowhere_is_visible_to_the_autoscaler_of_its_source(
     federation, namespace
 ):

@@ -9,6 +9,7 @@ gang, the group never waits for a number of members.
     further members are still appearing               none yet (see `group_runs`)
     the waiting members fit in one cluster            place them together, preferably where the
                                                       expected members would fit too
+    they would fit after their rollout                place the updated members
     they fit nowhere                                  defer them, so that they wait in the source
     they can never fit, and cannot wait in the source place as many as possible in one cluster
 
@@ -38,10 +39,12 @@ from mcs.decisions.groups.gang_scheduling import (
     GangOutcome,
     book_as_planned,
     book_members,
+    book_together,
     has_lost_member_before_start,
     list_capacities,
     list_clusters_to_skip,
     pin_to_group_cluster,
+    replace_outdated,
 )
 from mcs.decisions.groups.group_states import can_replace_all
 from mcs.events.constraints import Constraints, Toleration
@@ -85,6 +88,23 @@ def place_inferred_group(
     if nodes := _book_nodes(state, evaluator, preemption, waiting, expected, grows=grows):
         places = {proxy.uid: node for proxy, node in zip(proxies, nodes, strict=True)}
         return GangOutcome(places=places, starts=len(places) > 1)
+    uids = [proxy.uid for proxy in proxies]
+    successors = replace_outdated(members, uids) if state.features.inferred_rollouts else []
+    if successors and (updated := book_together(evaluator, preemption, successors, (), "")).fits:
+        return updated
+    refused = _handle_group_without_room(evaluator, members, proxies, waiting, expected)
+    return refused._replace(is_provisional=True) if successors else refused
+
+
+def _handle_group_without_room(
+    evaluator: Evaluator,
+    members: GroupMembers,
+    proxies: Sequence[Proxy],
+    waiting: Sequence[EquivalenceClass],
+    expected: Sequence[EquivalenceClass],
+) -> GangOutcome:
+    """Return the result for a group whose waiting members do not fit in any one cluster."""
+    state = evaluator.state
     large_enough = list_large_clusters(state, evaluator, Counter((*waiting, *expected)))
     if not large_enough and not all(proxy.may_wait_locally for proxy in proxies):
         cluster = _choose_cluster_for_most_members(evaluator, Counter(waiting))
