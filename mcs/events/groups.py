@@ -42,6 +42,7 @@ class Group(EventPart, frozen=True, kw_only=True):
         pinned: Whether the member's annotation names a cluster, which also binds its replacement.
         succeeded: For a gang member without a node, the successes that its Job has counted.
         revision_number: The number that the workload has given to `revision`, or 0 if unknown.
+        queued: Whether Kueue manages the member's Job or JobSet.
     """
 
     name: str
@@ -61,6 +62,7 @@ class Group(EventPart, frozen=True, kw_only=True):
     pinned: SinceSchema13[bool] = False
     succeeded: SinceSchema13[Count] = 0
     revision_number: SinceSchema14[Count] = 0
+    queued: SinceSchema14[bool] = False
 
     @property
     def owner_kind(self) -> str:
@@ -145,11 +147,13 @@ class ManualRestart(EventPart, frozen=True, kw_only=True):
         jobs: The Jobs and JobSets to suspend and resume, as kubectl names them.
         pods: The names of the members to delete, which belong to no Job.
         are_replaced: Whether controllers are certain to replace all of `pods`.
+        are_queued: Whether Kueue manages all of `jobs`, and therefore resumes them by itself.
     """
 
     jobs: tuple[str, ...] = ()
     pods: tuple[str, ...] = ()
     are_replaced: bool = True
+    are_queued: bool = False
 
 
 class GroupRecovery(EventPart, frozen=True, kw_only=True):

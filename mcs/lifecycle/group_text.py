@@ -65,10 +65,12 @@ def format_budget_remedy(namespace: str) -> str:
 def format_manual_restart(restart: ManualRestart, namespace: str) -> str:
     """Return an imperative clause with the command that restarts members of a group."""
     commands = [("delete", "pod", *restart.pods)] if restart.pods else []
+    patch = ("patch", *restart.jobs, "--type=merge", "-p")
     if restart.jobs:
-        patch = ("patch", *restart.jobs, "--type=merge", "-p")
+        commands.append((*patch, '{"spec":{"suspend":true}}'))
+    # Kueue resumes an admitted Job at once, so kubectl would miss the suspension and time out.
+    if restart.jobs and not restart.are_queued:
         commands += [
-            (*patch, '{"spec":{"suspend":true}}'),
             ("wait", *restart.jobs, "--for=condition=Suspended"),
             (*patch, '{"spec":{"suspend":false}}'),
         ]

@@ -1,8 +1,12 @@
 """Kueue admits workloads and mcs places them, with one Kueue in each cluster."""
 
+import shlex
+
 import pytest
 
+from mcs.events.groups import ManualRestart
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
+from mcs.lifecycle.group_text import format_manual_restart
 from mcs.names import GATE
 from tests.control_planes.extra_nodes import extra_nodes
 from tests.control_planes.pod_messages import event_messages
@@ -60,6 +64,23 @@ async def test_kueue_admits_an_elected_job_and_marks_its_workload_as_finished(
     await federation.wait("Kueue's end of it", lambda: _is_finished(plane, namespace))
     there = await federation.planes["c2"].api.items(path(namespace))
     assert len(there) == (2 if cluster == "c2" else 0)
+
+
+async def test_the_command_for_a_blocked_group_restarts_an_admitted_job(federation, namespace):
+    source = federation.planes["c1"]
+    await source.apply([job("a", namespace, cluster="c2")])
+    old = set(map(proxy_uid, await running(federation, namespace, "c2", 2)))
+    advice = format_manual_restart(ManualRestart(jobs=("job/a",), are_queued=True), namespace)
+
+    for command in advice.split("`")[1].split(" && "):
+        await source.kubectl(*shlex.split(command)[1:])
+
+    async def is_replaced():
+        return old.isdisjoint(map(proxy_uid, await running(federation, namespace, "c2", 2)))
+
+    await federation.wait("new pods", is_replaced)
+    assert not (await source.api.get(path(namespace, "a", "jobs")))["status"].get("failed")
+    await source.kubectl("delete", "job/a", "--namespace", namespace)
 
 
 async def _is_finished(plane, namespace):

@@ -23,6 +23,7 @@ from mcs.kubernetes.kinds import Kind, Metadata, Object, Pod
 from mcs.kubernetes.objects.jobs import (
     JOB_SETS,
     JOBS,
+    QUEUE_LABEL,
     BatchJob,
     JobSet,
     count_job_retries,
@@ -146,7 +147,11 @@ class MemberOwnerTracker:
             group = msgspec.structs.replace(group, expected=pods)
         if group.size > 1 and not is_bound:
             group = msgspec.structs.replace(group, succeeded=min(job.status.succeeded, group.size))
-        return msgspec.structs.replace(group, retries=count_job_retries(metadata, job, job_set))
+        return msgspec.structs.replace(
+            group,
+            retries=count_job_retries(metadata, job, job_set),
+            queued=QUEUE_LABEL in ((job_set or job).metadata.labels or {}),
+        )
 
     async def _poll(self, key: _OwnerKey) -> float | None:
         if key not in self._uids:

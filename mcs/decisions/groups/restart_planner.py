@@ -224,7 +224,7 @@ def add_obstacle(
 
 def plan_manual_restart(group: GroupView, pods: Sequence[Placement]) -> ManualRestart:
     """Return the objects that a person has to change in order to restart these members."""
-    jobs, others = set(), {}
+    jobs, others = {}, {}
     # A stuck member goes first. It would otherwise start on a node that the other members free, and
     # tie their replacements to the old cluster.
     clusters = {each.target for each in pods}
@@ -233,11 +233,12 @@ def plan_manual_restart(group: GroupView, pods: Sequence[Placement]) -> ManualRe
         member = group.members.declared[each.uid]
         if member.workload.startswith("job/"):
             # A JobSet would resume a suspended Job at once.
-            jobs.add(f"jobset/{member.job_set}" if member.job_set else member.workload)
+            jobs[f"jobset/{member.job_set}" if member.job_set else member.workload] = member.queued
         else:
             others[each.uid] = each.name
     return ManualRestart(
         jobs=tuple(sorted(jobs)),
         pods=tuple(others.values()),
         are_replaced=not find_irreplaceable(group.members, others),
+        are_queued=set(jobs.values()) == {True},
     )

@@ -13,6 +13,7 @@ from typing import Final
 from mcs.events.groups import ALWAYS_REPLACED
 from mcs.kubernetes.kinds import CamelCaseStruct, Condition, Kind, Metadata, Object
 
+QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 _INDEX_FAILURES: Final = "batch.kubernetes.io/job-index-failure-count"
 _REPLICATED_JOB: Final = "jobset.sigs.k8s.io/replicatedjob-name"
 _EVICTION_EXIT_CODES: Final = frozenset({1, 137, 143})

@@ -6,12 +6,12 @@ from collections.abc import Collection, Iterator
 from typing import Final
 
 from mcs.errors import CannotTell
+from mcs.kubernetes.objects.jobs import QUEUE_LABEL
 from mcs.planning.workloads.manifest_objects import Fields, GroupKind, ManifestObject
 from mcs.planning.workloads.rules import ManifestIndex, RuleContext
 
 FINISHED_NOTE: Final = "it has finished. To check a new run, remove its status"
 
-_QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 _HELM_HOOK: Final = "helm.sh/hook"
 _INSTALL_HOOKS: Final = frozenset({"pre-install", "post-install", "pre-upgrade", "post-upgrade"})
 _FINAL_CONDITIONS: Final = frozenset({"Complete", "Completed", "Succeeded", "Failed", "Error"})
@@ -118,7 +118,7 @@ def has_finished(item: ManifestObject, context: RuleContext) -> bool:
 
 
 def _get_queue(item: Fields) -> str:
-    return item.get_object("metadata").get_object("labels").get_text(_QUEUE_LABEL)
+    return item.get_object("metadata").get_object("labels").get_text(QUEUE_LABEL)
 
 
 def _list_owners(item: ManifestObject) -> Iterator[tuple[GroupKind, str]]:

@@ -170,3 +170,11 @@ async def test_a_member_that_a_rollback_creates_is_never_reported_with_the_old_n
         assert await add_member("a", 1) == {1}
         assert await add_member("b", 3) == {3}
         assert await add_member("c", 2**62) == {0}
+
+
+async def test_a_member_reports_that_kueue_manages_its_job():
+    source, labels = Source(), {"kueue.x-k8s.io/queue-name": "team"}
+    await source.add_member("a", await source.create_owner())
+    await source.cluster.patch(JOBS, "train", {"metadata": {"labels": labels}}, namespace="default")
+    async with source.running():
+        assert (await source.get_group_after(0)).queued

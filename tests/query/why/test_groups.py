@@ -205,3 +205,11 @@ def test_the_command_deletes_a_stuck_member_before_it_frees_any_node():
     wait_for_evictions(world, 61)
 
     assert "delete pod pod-b3 pod-a0 pod-a1 pod-a2`" in explain(world)
+
+
+def test_the_command_for_a_job_of_kueue_only_suspends_the_job():
+    world = lose_node({**JOB, "group": {"workload": "job/a", "queued": True}})
+    wait_for_evictions(world, 61)
+
+    assert """{"suspend":true}}'""" in explain(world)
+    assert "condition=Suspended" not in explain(world)
