@@ -526,7 +526,7 @@ MAY_NAME_MARKS = (
         # A hold is verified with a dry run, and the kubelet binds only pods that are not elected.
         (
             '"binding"',
-            (WRITER, "agent.local_wait.holds", "agent.virtual_nodes.kubelet", "testing."),
+            (WRITER, "agent.holds.verifier", "agent.virtual_nodes.kubelet", "testing."),
         ),
     ],
 )

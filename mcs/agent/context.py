@@ -6,8 +6,8 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from mcs.agent.fenced_cluster import LeaderOnlyWriteClient
+from mcs.agent.holds.verifier import HoldVerifier
 from mcs.agent.leader_election import LeaderElector
-from mcs.agent.local_wait.holds import HoldVerifier
 from mcs.agent.observer.namespace_preferences import NamespacePreferences
 from mcs.agent.observer.observer import ClusterObserver
 from mcs.agent.observer.publisher import ObservationPublisher

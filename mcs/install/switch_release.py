@@ -20,7 +20,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from mcs.agent.executor.creations import IN_FLIGHT_TIMEOUT_S
-from mcs.agent.local_wait.hold_lists import WRITE_INTERVAL_S
+from mcs.agent.holds.hold_lists import WRITE_INTERVAL_S
 from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.deployment.permissions import AGENT_APP
 from mcs.errors import ClusterError, Conflict, NotFound

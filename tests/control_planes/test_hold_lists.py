@@ -6,7 +6,7 @@ import json
 import pytest
 
 from mcs.admission.hold_policy import HOLD_MESSAGE
-from mcs.agent.local_wait.hold_lists import FEW_PODS, MAX_ANNOTATION_BYTES
+from mcs.agent.holds.hold_lists import FEW_PODS, MAX_ANNOTATION_BYTES
 from mcs.names import Keys
 from tests.control_planes.pods import path, plain
 from tools.cluster.api import ApiError

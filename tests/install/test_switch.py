@@ -152,7 +152,7 @@ async def test_a_gate_is_removed_if_the_agents_have_restarted_without_the_log(mo
 
 
 async def test_a_hold_without_a_placement_is_removed_without_checking_the_targets(monkeypatch):
-    monkeypatch.setattr("mcs.agent.local_wait.hold_lists.FEW_PODS", 0)
+    monkeypatch.setattr("mcs.agent.holds.hold_lists.FEW_PODS", 0)
     async with running() as world:
         await world.create(schedulingGates=[{"name": "example.com/other"}])
         await world.wait_for(lambda pod: get_pod_state(pod, KEYS) is PodState.HELD)

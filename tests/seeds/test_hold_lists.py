@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.agent.local_wait import hold_lists
+from mcs.agent.holds import hold_lists
 from simulator.campaign import run_block
 from simulator.plan_generator import FIRST_HIDDEN_RULES_SEED
 

@@ -10,7 +10,7 @@ import msgspec
 
 from mcs.adapters.process.clock import SystemClock
 from mcs.admission.elected_pods import admit_pod
-from mcs.agent.local_wait.holds import HoldVerifier
+from mcs.agent.holds.verifier import HoldVerifier
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.off_switch import OffSwitch
 from mcs.agent.sealed.requests import SealedRequests

@@ -8,7 +8,7 @@ import asyncio
 
 import pytest
 
-from mcs.agent.local_wait.holds import ENFORCEMENT_TIMEOUT_S
+from mcs.agent.holds.verifier import ENFORCEMENT_TIMEOUT_S
 from mcs.errors import Conflict, Unreachable
 from mcs.events.decisions import Policy
 from mcs.kubernetes.kinds import NODES, PODS

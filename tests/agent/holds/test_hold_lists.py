@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from mcs.agent.local_wait import hold_lists
+from mcs.agent.holds import hold_lists
 from mcs.errors import Conflict, Forbidden, Unreachable
 from mcs.kubernetes.hold_list import HoldList, parse_hold_list
 from mcs.kubernetes.kinds import NAMESPACES, PODS

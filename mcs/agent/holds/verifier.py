@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from mcs.admission.hold_policy import HOLD_MESSAGE
-from mcs.agent.local_wait.hold_lists import HoldListController
+from mcs.agent.holds.hold_lists import HoldListController
 from mcs.errors import Conflict, Forbidden
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
