@@ -19,6 +19,7 @@ _START_S: Final = 4.0
 # By this age, agents have cleaned up their records of a pod.
 _OLD_AGE_S: Final = 130.0
 _LAST_SCHEMA_WITHOUT_RECOVERY: Final = 12
+_LAST_SCHEMA_WITHOUT_REVISION_NUMBERS: Final = 13
 _NODE_MILLI: Final = 1000
 # A member needs a whole node or half of a node, and leaves room for a Ray head.
 _MEMBER_MILLI: Final = (900, 900, 900, 450)
@@ -50,6 +51,9 @@ def generate_groups_plan(seed: int, random: Random) -> Plan:
     groups = [each for each in workload if isinstance(each, GroupWorkload)]
     if seed % 20 == 19 and all(each.kind in {*_ROLLING_KINDS, "RayCluster"} for each in groups):
         workload.append(Upgrade(at_s=_START_S + 4, for_s=1.0, agents=_LAST_SCHEMA_WITHOUT_RECOVERY))
+    if seed % 20 == 13:
+        schema = _LAST_SCHEMA_WITHOUT_REVISION_NUMBERS
+        workload.append(Upgrade(at_s=_START_S + 4, for_s=1.0, agents=schema))
     if seed % 20 == 11:
         faults = [replace(each, at_s=each.at_s + _OLD_AGE_S) for each in faults]
         workload = [e if e in groups else replace(e, at_s=e.at_s + _OLD_AGE_S) for e in workload]
