@@ -135,7 +135,10 @@ class PodRecorder:
         record.elected = ELECT in notes and not record.proxy_uid
         if record.elected:
             uid, _, record.attempt = notes.get(f"{DOMAIN}/placement", "").rpartition(".")
-            if record.attempt == "waiting":
+            if record.attempt == "adoptable":
+                # The webhook admitted the pod as an ordinary pod, so it has had no placement.
+                record.attempt = ""
+            elif record.attempt == "waiting":
                 # The pod has lost its gate, but has no placement, so it is not its own delegate.
                 uid = ""
             at_home = record.node and not record.node.startswith("mcs-")
