@@ -56,7 +56,7 @@ def _draw_target_faults(random: Random) -> list[Fault]:
     choices: list[list[Fault]] = [
         [Partition(at_s=at_s, who="c2", for_s=for_s)],
         [Kill(at_s=at_s, process=_TARGET, calls=0, down_s=for_s)],
-        # The target requests the manifest late, and has not read the withdrawal by then.
+        # The target requests the pod's manifest late, before it has read the pod's withdrawal.
         [LostRequests(at_s=at_s, process=_TARGET, for_s=for_s * 2 / 3), lag],
         # The target has the manifest, but creates the delegate much later.
         [NoPods(at_s=at_s, cluster="c2", for_s=for_s, stored=False), lag],

@@ -228,7 +228,7 @@ class World:
         self._update_connections()
 
     def set_reachable(self, cluster: str, *, reachable: bool) -> None:
-        """Start or end a partition between a cluster and NATS that `heal` does not end."""
+        """Connect a cluster to NATS, or disconnect it. `heal` does not undo this setting."""
         (self.unreachable.discard if reachable else self.unreachable.add)(cluster)
         self._update_connections()
 

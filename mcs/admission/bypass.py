@@ -15,7 +15,7 @@ _SKIPPED_WEBHOOKS: Final = ("children", "elect-jobs", "elect-all", "workloads", 
 
 
 def is_bypassed(configuration: Json) -> bool:
-    """Return whether a MutatingWebhookConfiguration has the condition."""
+    """Return whether a MutatingWebhookConfiguration has the match condition `switched-off`."""
     return bool(_find_expression(configuration, _CONDITION))
 
 
@@ -27,7 +27,7 @@ def add_bypass(configuration: Json) -> Json:
 
 
 def remove_bypass(configuration: Json) -> Json:
-    """Return a webhook configuration without the condition."""
+    """Return a webhook configuration without the match condition `switched-off`."""
     return _replace_condition(configuration, {}) if is_bypassed(configuration) else configuration
 
 

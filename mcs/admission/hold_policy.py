@@ -123,7 +123,8 @@ def build_hold_list_policies(agent_user: str, keys: Keys) -> list[Json]:
 def build_cel_changes_only_hold_list(keys: Keys) -> str:
     """Return CEL that is true if an update of a Namespace changes nothing but its hold list.
 
-    A list keeps pods from starting, so it cannot grow in a namespace that is not enabled for mcs.
+    A hold list keeps pods from starting. If the namespace is not enabled for mcs, the update may
+    therefore only clear the list or leave it unchanged.
     """
     old, new = (
         build_cel_annotation_value(each, keys.hold_list) for each in ("oldObject", "object")

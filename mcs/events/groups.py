@@ -37,10 +37,10 @@ class Group(EventPart, frozen=True, kw_only=True):
             or `deployment/web`. It is "" for a bare pod.
         job_set: The name of the JobSet that manages the member's Job, if there is one.
         revision: The version of the pod template, if the workload replaces its pods in rollouts.
-        retries: How many more pods of the workload can be evicted, and are certain to be replaced.
+        retries: The number of further evicted pods that the workload is certain to replace.
         elastic: Whether the workload keeps working while members are missing, as Ray and Spark do.
-        pinned: Whether the member's annotation names a cluster, which also binds its replacement.
-        succeeded: For a gang member without a node, the successes that its Job has counted.
+        pinned: Whether an annotation pins the member, and thus its replacement, to a cluster.
+        succeeded: The Job's count of succeeded pods. It is set only for unbound gang members.
         revision_number: The number that the workload has given to `revision`, or 0 if unknown.
         queued: Whether Kueue manages the member's Job or JobSet.
     """
@@ -71,7 +71,7 @@ class Group(EventPart, frozen=True, kw_only=True):
 
 
 class GangStart(EventPart, frozen=True, kw_only=True):
-    """The set of placements with which a gang starts. Each of these placements has a copy.
+    """A record of a gang's start, which is stored in each placement of that start.
 
     Attributes:
         id: The id of the first placement.
@@ -125,7 +125,7 @@ class GroupState(StrEnum):
 
 
 class GroupObstacle(StrEnum):
-    """The reason why only a person can complete a group that runs in part.
+    """The reason why a partly running group needs a manual restart.
 
     Attributes:
         NOT_REPLACED: No controller is known to replace the running members.
@@ -163,8 +163,8 @@ class GroupRecovery(EventPart, frozen=True, kw_only=True):
         state: `DEGRADED`, `BLOCKED`, `RESTARTING` or `MOVING`.
         target: The cluster that can run the whole group, if there is one.
         obstacle: The reason why a person has to act, if that is the case.
-        restart: What a person has to restart. It is None without an obstacle, and if the names are
-            too long for a pod's condition.
+        restart: The objects to restart manually. It is None without an obstacle, or if the names
+            are too long for a pod's condition.
         limit_s: The time for which a degraded group may run in part before mcs plans a restart.
         is_overdue: Whether a degraded group has passed its time limit, and fits nowhere else.
     """

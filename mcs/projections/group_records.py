@@ -14,13 +14,13 @@ from mcs.projections.groups import GroupKey, GroupName
 from mcs.projections.placement import Placement
 
 MAX_PAST_GROUPS: Final = 1024
-"""The most `GroupPast` entries. The oldest entry of a deleted group is dropped first."""
+"""The maximum number of `GroupPast` entries. The oldest entry of a deleted group goes first."""
 
 FORGET_RESTARTS_MS: Final = 2 * 3_600_000
 """The time without a restart after which a group's earlier restarts no longer count."""
 
 MANUAL_RESTART_MS: Final = 600_000
-"""The time for which a group that a person restarts prefers the cluster that its pods named."""
+"""How long a group prefers the cluster that mcs recommended for its manual restart."""
 
 EVICTING_STATES: Final = (GroupState.RESTARTING, GroupState.MOVING)
 
@@ -31,7 +31,8 @@ _OwnerKey = tuple[str, str, str, str]
 class RecoveryRecord(msgspec.Struct, kw_only=True, gc=False):
     """The last `GroupChanged` decision about a run that has not recovered yet.
 
-    A *stage* is the time in which the group is degraded or blocked, or else one restart or move.
+    Here, a *stage* is one restart, one move, or one period in which the group is degraded or
+    blocked.
 
     Attributes:
         uid: The UID of the pod that the decision names.
@@ -51,7 +52,7 @@ class RecoveryRecord(msgspec.Struct, kw_only=True, gc=False):
     changed_ms: int
 
     def must_leave(self, placement: Placement) -> bool:
-        """Return whether the current restart or move has to end an active placement."""
+        """Return whether the current restart or move must withdraw or evict a placed member."""
         is_elsewhere = placement.target != self.recovery.target
         if self.recovery.state is GroupState.RESTARTING:
             # The replacements may start in any cluster if the planned cluster fills up.
@@ -60,11 +61,11 @@ class RecoveryRecord(msgspec.Struct, kw_only=True, gc=False):
 
 
 class GroupPast(msgspec.Struct, gc=False):
-    """The number of an owner's members that have succeeded, and of the group's recent restarts.
+    """The history of a group: its recent restarts, or how many pods of one owner have succeeded.
 
     Attributes:
-        advised: The cluster for which a person was last advised to restart the group.
-        advised_ms: The log time at which that advice ended.
+        advised: The cluster that mcs last recommended for a manual restart of the group.
+        advised_ms: The log time at which that recommendation was replaced or removed.
     """
 
     succeeded: int = 0
@@ -82,7 +83,7 @@ class GroupRecordsDump(msgspec.Struct):
 
 
 class GroupRecords:
-    """The runs that are recovering, and the past of each group.
+    """The recoveries that are in progress, and the history of each pod group.
 
     Args:
         existing: The names of the groups that have members.
@@ -97,12 +98,12 @@ class GroupRecords:
         self._past_digest: TableDigest[_OwnerKey] = TableDigest()
 
     def get_recovery(self, key: GroupKey) -> GroupRecovery | None:
-        """Return the progress of a run that runs only in part, or None for any other run."""
+        """Return the recovery state of a partly running group, or None if it is not recovering."""
         record = self.recovering.get(key)
         return record.recovery if record is not None else None
 
     def get_planned_cluster(self, key: GroupKey, now_ms: int) -> str:
-        """Return the cluster in which a restart by mcs or by a person should end, or ""."""
+        """Return the target cluster of a group's automatic or manual restart, or ""."""
         if (recovery := self.get_recovery(key)) is not None and recovery.target:
             return recovery.target
         past = self._past.get((*key[:3], ""))
@@ -155,7 +156,10 @@ class GroupRecords:
         self._edit_past(name, owner).succeeded += 1
 
     def begin_run(self, name: GroupName) -> None:
-        """Forget the successes of bare pods, which no owner attributes to an earlier run."""
+        """Reset the success count of a group's bare pods when a new run begins.
+
+        Successes are counted by owner, so those of bare pods would otherwise count for every run.
+        """
         if self.count_successes(name, ""):
             self._edit_past(name, "").succeeded = 0
 

@@ -31,7 +31,7 @@ SETTLE_MS: Final = 5000
 """The time without a new member after which an owner is assumed to have created all of its pods."""
 
 GATHER_MS: Final = 2000
-"""The same time for an inferred group that does not state its number of pods."""
+"""The equivalent of `SETTLE_MS` for an inferred group that does not state its number of pods."""
 
 MAX_GATHER_MS: Final = 10_000
 """The longest wait for further members of an inferred group.
@@ -96,7 +96,7 @@ def _start_gathering(backlog: ProxyTable, proxy: Proxy, group: Group) -> None:
     members, now_ms = backlog.queue.groups.get(proxy.group_key), backlog.queue.now_ms
     if members is None or len(members.served) > len(members.ended):
         return
-    # The queue's order is the same after a restore from a snapshot, unlike that of `declared`.
+    # Use the queue's order, because a restore from a snapshot can change the order of `declared`.
     others = (uid for *_, uid in members.waiting if uid != proxy.uid)
     earlier = backlog.proxies.get(next(others, ""))
     proxy.gathers_until_ms = earlier.gathers_until_ms if earlier else now_ms + MAX_GATHER_MS
@@ -150,7 +150,7 @@ def _is_filled_by(members: GroupMembers, kind: str) -> bool:
 
 
 def _count_pods_by_owner(members: GroupMembers, kind: str) -> list[int]:
-    """Return the number of members for each owner of a kind, if owners of that kind have runs."""
+    """Return the member count of each owner of a kind, or [] for `_KINDS_WITHOUT_RUNS`."""
     if kind in _KINDS_WITHOUT_RUNS:
         return []
     return [count for owner, count in members.owners.items() if owner.startswith(f"{kind}/")]

@@ -61,7 +61,8 @@ class GroupMembers:
     @property
     def is_gathering(self) -> bool:
         """Whether further members may be about to appear, so that it is worth waiting for them."""
-        # A member that states the requests of the others creates them itself, after it has started.
+        # A member with `expected_requests`, such as a Spark driver, creates the other members only
+        # after it has started. Waiting for them would be pointless.
         return bool(self.settling) and not any(
             group.expected_requests or 0 < group.expected <= len(self.declared)
             for group in self.declared.values()
@@ -92,8 +93,9 @@ class GroupMembers:
             key = self.declared[uid].workload, self.declared[uid].revision
             numbers[key] = max(numbers.get(key, 0), self.declared[uid].revision_number)
             appeared[key] = min(appeared.get(key, created), created)
-        # Older agents and some controllers provide no numbers. The best guess is then the revision
-        # that appeared last, because an old ReplicaSet still replaces its own pods.
+        # Older agents and some controllers provide no revision numbers. In that case, assume that
+        # the revision whose first pod appeared last is current. The newest pod is no evidence,
+        # because an old ReplicaSet still replaces its own pods.
         newest = dict(sorted(appeared, key=lambda key: (numbers[key], appeared[key], key)))
         if len(newest) == len(appeared):
             return set()

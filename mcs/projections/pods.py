@@ -74,7 +74,10 @@ class UnmanagedPods:
     def iterate(
         self, usage: NodeUsageTable
     ) -> Iterator[tuple[str, str, Resources, int, int, bool | None]]:
-        """Yield the UID, the values of `get` and `is_permanent` for each pod of a cluster."""
+        """Yield a tuple for each pod of a cluster.
+
+        The tuple holds the UID, node, requests, last resync sequence, priority and `is_permanent`.
+        """
         for uid, row in self.rows.get(usage.cluster, {}).items():
             pod = self.get(usage, uid)
             assert pod is not None, "a listed pod must have a row"

@@ -64,7 +64,8 @@ class TransitionChecker:
         if request.kind is not PODS:
             return
         change = self._last_changes.pop((cluster, request.namespace, request.name), None)
-        # A dry run or a repeated request changes nothing, so the last change is another client's.
+        # Skip a request that changed nothing, such as a dry run or a repeated request. Any recorded
+        # change was then made by another client.
         if change is None or change.task is not asyncio.current_task():
             return
         encoded = msgspec.json.encode((change.before, change.after))

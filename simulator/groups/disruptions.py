@@ -121,7 +121,7 @@ class Disruptor:
             await send_request(partial(patch, node, {"spec": {"unschedulable": None}}))
 
     async def _evict(self, pod: TrackedPod) -> None:
-        """Evict a pod, and before that its bound proxy, as the webhook of a target does."""
+        """Evict a pod. For a delegate, first evict its bound proxy, like the target's webhook."""
         proxy = self._world.checkers.history.pods.get(pod.proxy_uid, pod)
         with suppress(ClusterError):
             for each in (proxy, pod):

@@ -162,7 +162,8 @@ class GroupOwners:
         statuses = (each.pod.manifest["status"] for each in group.active)
         conditions = (each for status in statuses for each in status.get("conditions") or ())
         messages = [each.get("message") for each in conditions]
-        # An Event cannot be taken back, so it counts only while `mcs why` confirms the obstacle.
+        # A Kubernetes Event remains after its advice has become outdated. Include its message only
+        # while the event log shows that the group still needs a manual restart.
         transitions, spec = self._world.checkers.journal.checker.groups.transitions, group.spec
         name = spec.name if spec.size else f"{spec.kind}/{spec.name}"
         if any(e.obstacle for e in transitions.list_recoveries((spec.cluster, NAMESPACE, name))):

@@ -29,7 +29,7 @@ The confirmation can normally take 100 seconds, in which the last request times 
 
 
 class StalledCreationReporter:
-    """The part of the executor that reports the placements that stay without a delegate."""
+    """The executor's task that reports each placement whose delegate takes too long to appear."""
 
     def __init__(self, context: AgentContext, delays: CreationDelayTracker) -> None:
         self._clock = context.clock

@@ -1,7 +1,11 @@
-"""Shows the state of a group in an Event on a member that is placed, but cannot start.
+"""Reports the state of a pod group in a Kubernetes Event on one of its placed members.
 
-Such a member has no deferral. If it is local, mcs does not write its conditions either. If a budget
-stops a move, all members run, so the Event goes to a member whose eviction is denied.
+A waiting member shows the group's state in its reason for waiting. A member that is placed but
+cannot start has no such reason, and mcs does not write the conditions of a local pod. Such a member
+therefore needs an Event.
+
+If a PodDisruptionBudget blocks the group's move to another cluster, all members may be running. The
+Event is then recorded on a member whose eviction is denied.
 """
 
 from __future__ import annotations

@@ -43,7 +43,7 @@ WRITE_INTERVAL_S: Final = 1.0
 KEEP_EMPTY_S: Final = 600.0
 # A refusal can be temporary, and an outdated list delays pods, so the retry must come soon.
 REFUSED_RETRY_S: Final = 5.0
-# If the Namespace has no list yet, a refused write blocks no pod, so the retry can wait.
+# If the API server refuses to create a hold list, no pod is blocked, so the retry can wait longer.
 REFUSED_CREATION_RETRY_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
@@ -175,7 +175,10 @@ class HoldListController:
     def _check_length(
         self, namespace: Metadata, entries: frozenset[str], record: _ListRecord
     ) -> bool:
-        """Return whether entries fit on a Namespace, and log a warning when they stop fitting."""
+        """Return whether a hold list fits within the size limit for a Namespace's annotations.
+
+        Log a warning when the list first exceeds that limit.
+        """
         annotations = {**(namespace.annotations or {}), self._keys.hold_list: " ".join(entries)}
         size = sum(len(key) + len(value.encode()) for key, value in annotations.items())
         was_too_long, record.is_too_long = record.is_too_long, size > MAX_ANNOTATION_BYTES

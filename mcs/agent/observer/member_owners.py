@@ -39,9 +39,9 @@ from mcs.runtime.workqueue import WorkQueue
 
 POLL_S: Final = 30.0
 POLLS_PER_SECOND: Final = 20
-"""The limit for the periodic polls of all owners together."""
+"""The maximum rate of periodic polls, summed over all owners."""
 RECOUNT_S: Final = 3.0
-"""The delay between a change of a Job's pods and the next read, in which the Job counts them."""
+"""The delay before reading a Job whose pods have changed, so that its status is up to date."""
 
 _NAME: Final = re.compile(r"[a-z0-9][-a-z0-9.]{0,252}")
 
@@ -72,7 +72,7 @@ class _Member(NamedTuple):
 class MemberOwnerTracker:
     """A tracker of the objects that have created the unfinished members of pod groups.
 
-    `notify` is called with the UID of a member whenever its result from `complete_group` changes.
+    `notify` is called with a member's UID when a poll changes the result of `complete_group`.
     """
 
     def __init__(self, cluster: Cluster, clock: Clock, notify: Callable[[str], None]) -> None:
@@ -81,8 +81,8 @@ class MemberOwnerTracker:
         self._members: dict[str, _Member] = {}
         self._uids: dict[_OwnerKey, dict[str, None]] = {}
         self._found: dict[_OwnerKey, _OwnerFacts] = {}
-        # The members that are newer than the last read of their revision. A rollback may have
-        # created these members, so the known number of the revision does not apply to them.
+        # The members that appeared after their ReplicaSet or ControllerRevision was last read. A
+        # rollback renumbers a revision, so the cached number may be wrong for these members.
         self._unnumbered: set[str] = set()
         self._queue = WorkQueue(
             self._poll,
@@ -93,7 +93,7 @@ class MemberOwnerTracker:
         )
 
     def complete_group(self, pod: Pod, group: Group | None) -> Group | None:
-        """Return a pod's group with the facts from its owner, and keep polling that owner."""
+        """Add the owner's data, such as a Job's retries, to `group`, and keep polling the owner."""
         uid, known = pod.metadata.uid, self._members.get(pod.metadata.uid)
         key = _find_polled_object(pod.metadata, group) if group is not None else None
         if group is None or key is None or get_phase(pod).ended:
@@ -166,7 +166,7 @@ class MemberOwnerTracker:
             if job is not None and (owner := _find_owner(job.metadata, JOB_SETS)):
                 job_set = await self._get(JOB_SETS, owner, warns=is_first)
         except ClusterError:
-            # A failed request discards the earlier result, whose retries may have been used since.
+            # Discard the cached result, because the Job may have used up retries since that read.
             self._record(key, _OwnerFacts(job))
             raise
         self._record(key, _OwnerFacts(job, job_set))
@@ -207,7 +207,7 @@ class MemberOwnerTracker:
 
 
 def _find_polled_object(pod: Metadata, group: Group) -> _OwnerKey | None:
-    """Return the object that has further facts about a member, or None if there is none."""
+    """Return the Job, ReplicaSet or ControllerRevision to poll for a member, or None."""
     if (job := _find_owner(pod, JOBS)) or not group.revision:
         return job
     owner = find_controller(pod)
@@ -217,7 +217,7 @@ def _find_polled_object(pod: Metadata, group: Group) -> _OwnerKey | None:
 
 
 def _find_owner(metadata: Metadata, kind: Kind[Object]) -> _OwnerKey | None:
-    """Return an object's controller if the controller is of a kind, or else None."""
+    """Return an object's controller if the controller has the given kind, or else None."""
     owner = find_controller(metadata)
     if owner is None or (owner.api_version, owner.kind) != (kind.api, kind.name):
         return None

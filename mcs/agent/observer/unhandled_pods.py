@@ -47,9 +47,10 @@ _WAIT_AFTER_EVENT_S: Final = {
 
 
 class UnhandledPodTimer:
-    """A record of how long each delegate has had neither progress nor a known problem.
+    """A timer that detects delegates that make no progress, although they show no error.
 
-    `republish` is called with a placement id when the problem of that placement becomes due.
+    `republish` is called with a placement id when that placement's timer expires or an Event resets
+    the timer, so that the caller can report the delegate again.
     """
 
     def __init__(

@@ -56,8 +56,9 @@ class UnsentManifestTracker:
         self._changed = changed
         # The unsent placement of each pod, with the monotonic time at which it was read.
         self._unsent: dict[str, tuple[Placement, float]] = {}
-        # Pairs of a pod's uid and a target. A request does not name its placement, so a target can
-        # use the response for a newer placement that this agent has not read yet.
+        # The pod UID and the target of each manifest that was sent. The key is not a placement,
+        # because requests do not name a placement. A target may thus use the manifest for a newer
+        # placement that this agent has not read yet.
         self._sent: set[tuple[str, str]] = set()
         self._last_request_s: dict[str, float] = {}
 

@@ -19,7 +19,8 @@ class ClusterStatusConstraint(Constraint):
         source = self.state.membership.members[pods.key.source]
         for member in (source, target):
             if member.heartbeat.switched_off:
-                # Older agents could not decode a new reason, so the detail marks this case.
+                # Older agents could not decode a new reason for "switched off". Reuse
+                # `AGENT_STOPPED`, and distinguish this case by naming the cluster in `detail`.
                 return Excluded(reason=Exclusion.AGENT_STOPPED, detail=member.name)
         for is_excluded, reason in (
             (target.lost, Exclusion.CLUSTER_LOST),

@@ -12,8 +12,10 @@ reason that mcs does not model.
     the same without such a cluster                    the same, but only after `grow_within_s`
     the gang has become complete after all             cancel the evictions that are still due
 
-This applies only to the pods with which a gang starts. For a replacement or an additional pod that
-cannot start, see `group_lifecycle`.
+mcs evicts members only if their controllers would replace them.
+
+The table applies only to the pods with which a gang starts. For a replacement or an additional pod
+that cannot start, see `group_lifecycle`.
 """
 
 from __future__ import annotations
@@ -44,7 +46,7 @@ _MAX_PROBLEM_LENGTH: Final = 300
 
 
 class StartingGang(NamedTuple):
-    """A gang that the scheduler has placed, and of which a member has trouble starting.
+    """A placed gang with a member that has trouble starting.
 
     Attributes:
         members: All members of this run of the gang (see `projections.group_runs`).
@@ -82,7 +84,7 @@ def end_failed_start(
 
 
 def is_start_pending(state: State, members: GroupMembers) -> bool:
-    """Return whether a gang has started in part, and the time limits of its start still apply."""
+    """Return whether a partly started gang is still within the time limits for its start."""
     gang = _inspect(state, members)
     if gang is None or gang.is_complete or not (gang.blocked and _may_evict(state, gang)):
         return False
@@ -119,7 +121,8 @@ def _inspect(state: State, members: GroupMembers) -> StartingGang | None:
     founders = [each for each in latest if _find_start(state, each.uid) == start]
     is_complete = sum(each.started for each in latest) >= members.size
     if members.is_inferred:
-        # Plain pods would not be evicted after a partial start, so the first start is final.
+        # Plain pods would not be evicted after a partial start. An inferred group therefore counts
+        # as complete as soon as one member can no longer be withdrawn.
         is_complete = any(each.is_immovable for each in active)
     return StartingGang(members, start, active, founders, is_complete)
 
@@ -154,7 +157,7 @@ def _end_incomplete_start(state: State, gang: StartingGang) -> list[PlacementWit
 def _end_partial_start(
     state: State, evaluator: Evaluator, gang: StartingGang
 ) -> list[PlacementWithdrawn]:
-    """Withdraw or evict the members of a partly started gang if one takes too long to start."""
+    """Withdraw or evict a partly started gang if a member takes too long to start."""
     # If the evictions were already decided, a PodDisruptionBudget may be delaying them. The other
     # members may then keep trying to start.
     if all(each.is_due_for_eviction for each in gang.active if each.started):

@@ -55,7 +55,7 @@ class GangOutcome(NamedTuple):
         waiting_for: The reason why the whole group waits, regardless of capacity.
         fits: False if the group does not fit.
         group_cluster: The cluster in which the waiting members must be placed, if any.
-        starts: Whether the gang starts with `places`, because none of its members runs.
+        starts: Whether `places` begins a new start of the gang, because no member runs yet.
         is_gathering: Whether an inferred group waits for further members to be created. No reason
             for waiting is recorded in that time.
         unplaced: The class of each member that needs a node, if the members did not fit together.
@@ -123,7 +123,7 @@ def place_group(
 def place_during_restart(
     state: State, evaluator: Evaluator, preemption: PreemptionPlanner, key: GroupKey
 ) -> GangOutcome | None:
-    """Evaluate a group whose old members are still being evicted, or return None for any other.
+    """Evaluate a restarting group, or return None if no old member remains to be evicted.
 
     The waiting members must not take the capacity that the evictions free. If the evictions are
     denied, the waiting members may complete the group in its old cluster instead.
@@ -148,7 +148,8 @@ def book_as_planned(
 ) -> GangOutcome | None:
     """Book the first replacements of a restarted group in its planned cluster, or return None.
 
-    These pods may also fit in the group's old cluster, which has no room for the later pods.
+    Without this step, the first replacements could return to the group's old cluster, which has no
+    room for the remaining members.
     """
     state = evaluator.state
     key = state.backlog.proxies[uids[0]].group_key
@@ -207,20 +208,29 @@ def list_taken_nodes(
 
 
 def _has_shrunk(members: GroupMembers) -> bool:
-    """Return whether the controllers of a running gang have no further pods on their way."""
+    """Return whether a running gang with too few members seems to have been scaled down.
+
+    This is assumed if every member has a controller and no member is gated.
+    """
     has_gated_member = len(members.waiting) + len(members.served) < len(members.declared)
     return members.is_partly_placed and "" not in members.owners and not has_gated_member
 
 
 def find_successors(members: GroupMembers, candidates: Sequence[str]) -> dict[str, str]:
-    """Map each outdated member to an updated candidate of its workload, or else to itself."""
+    """Map each member that a rollout will replace to an up-to-date pod of the same workload.
+
+    That pod is chosen from `candidates`. If there is no such pod, the member maps to itself.
+    """
     outdated, declared = members.find_outdated(), members.declared
     updated = {declared[uid].workload: uid for uid in candidates if uid not in outdated}
     return {uid: updated.get(declared[uid].workload, uid) for uid in outdated}
 
 
 def replace_outdated(members: GroupMembers, waiting: Sequence[str]) -> list[str]:
-    """Return `waiting` with an updated member in place of each outdated one, or [] if none is."""
+    """Return `waiting` with each outdated member replaced by an up-to-date member, if possible.
+
+    Return an empty list if no member can be replaced.
+    """
     successors = find_successors(members, waiting)
     updated = [uid for uid in waiting if uid not in successors]
     rest = [successors[uid] for uid in waiting if uid in successors]
@@ -381,8 +391,8 @@ def has_lost_member_before_start(state: State, active: Sequence[Placement]) -> b
     starts = Counter(each.gang for each in active if each.gang is not None)
     if starts and state.features.group_recovery:
         members = state.backlog.queue.groups[state.backlog.proxies[active[0].uid].group_key]
-        # A member that has run to its end was not lost before the start. Its source can report the
-        # end before the result is known, so this also applies to a member that has failed.
+        # A member that started and then ended shows that the gang did start. Failed members count
+        # too, because the source can report a pod's end before its result is known.
         ended = filter(None, map(state.ledger.get_latest_placement, members.ended))
         if any(each.started and each.gang in starts for each in ended):
             return False
@@ -439,7 +449,8 @@ def count_succeeded_members(state: State, gang: GroupKey) -> int:
     members = state.backlog.queue.groups[gang]
     ended = map(state.ledger.get_latest_placement, members.ended)
     recorded = sum(state.groups.count_successes(gang[:3], owner) for owner in members.owners)
-    # A Job also knows the successes that predate an upgrade, and can count a terminating pod.
+    # A Job's own count can be higher than the recorded count. It includes pods that succeeded
+    # before an upgrade of mcs, and can include a terminating pod.
     by_job = dict(
         sorted((e.workload, e.succeeded) for e in members.declared.values() if e.succeeded)
     )

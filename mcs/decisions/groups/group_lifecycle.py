@@ -43,21 +43,24 @@ _LONGEST_REVIEW_S: Final = 32
 """The longest time between two reviews of a group, which applies if many groups run in part."""
 _MEMBERS_PER_REVIEW: Final = 8
 _HOLD_MS: Final = 2000
-"""The time that an agent gets to hold the waiting members, before evictions free local nodes."""
+"""The delay before evictions, in which the agent puts a hold on the waiting members.
+
+Without a hold, those members could start on the local nodes that the evictions free.
+"""
 _RECOUNT_MS: Final = 5000
 """The time within which an agent reports the retries that a Job has left after losing a pod."""
 _EVICTION_RETRY_S: Final = 15
-"""The time within which an agent repeats a denied eviction, and reports a success."""
+"""The time that an agent needs to retry a denied eviction and to report that it succeeded."""
 
 _OVERDUE: Final = GroupRecovery(state=DEGRADED, is_overdue=True)
 
 
 class GroupLifecycle:
-    """The step of a cycle that handles the groups of which a member cannot start.
+    """The step of a cycle that handles each group with a member that cannot start.
 
     Attributes:
         handled: The groups whose members this step withdraws, so that relocation must skip them.
-        has_changed: Whether the state of a group has changed, which gives the next cycle work.
+        has_changed: Whether the state of a group has changed, so that another cycle is needed.
     """
 
     def __init__(self, evaluator: Evaluator, preemption: PreemptionPlanner) -> None:
@@ -141,7 +144,8 @@ class GroupLifecycle:
 
     def _plan_restart(self, group: GroupView, since_ms: int) -> GroupRecovery | None:
         state = self._state
-        # The members in a silent cluster may still run. Their tolerations decide when they end.
+        # Do not restart a group whose cluster has stopped reporting, because its members may still
+        # run. Their tolerations determine when they are evicted.
         if not all(_is_reporting(state, each.target) for each in group.active):
             return None
         if is_start_pending(state, group.members) or _awaits_node(group, since_ms):
@@ -259,8 +263,9 @@ def _select_due_groups(state: State, troubled: set[GroupKey]) -> set[GroupKey]:
 
 
 def _can_recover(member: Group) -> bool:
-    # An older agent reports a pod's owner, but not whether that owner would replace the pod. The
-    # pods that a remote pod owns follow that pod, which a restart would not move.
+    # Two kinds of members rule out a restart. For a member from an older agent, it is unknown
+    # whether its owner would replace it. A member that a remote pod owns must stay with that pod,
+    # which a restart would not move.
     is_from_older_agent = member.owner and not (member.workload or member.job_set)
     return not (is_from_older_agent or member.parent)
 

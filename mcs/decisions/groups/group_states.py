@@ -50,15 +50,15 @@ TRANSITIONS: Final = {
 }
 """The `GroupChanged` decisions, and the event or time limit for each.
 
-`RUNNING` stands for a decision without a `recovery`. The group's state then follows from its
-members again, so a group that has lost all of its running members starts over.
+Here, `RUNNING` stands for a decision whose `recovery` is None. After that decision, the state is
+derived from the members again. A group with no running members thus starts over like a new group.
 """
 
 _MAX_DOUBLINGS: Final = 6
 
 
 class GroupView:
-    """The members of one run of a group, sorted by their progress.
+    """The members of one run of a group, classified by their progress.
 
     Attributes:
         record: The last decision about the run, if the run is recovering.
@@ -79,10 +79,13 @@ class GroupView:
 
     @cached_property
     def stuck(self) -> list[Placement]:
-        """The placements that cannot start, or that repeat a failed attempt."""
+        """The placements whose pods have been unable to start for too long.
+
+        During a recovery, a pod that was placed again also counts as stuck until it starts.
+        """
         policy = self.state.policy
         before_ms = self.state.elapsed_ms - min(policy.stuck_after_s, policy.restart_after_s) * 1000
-        # A new attempt does not end a recovery, or a pod that keeps failing would reset its timer.
+        # If a new attempt ended the recovery, a pod that keeps failing would reset the timer.
         return [
             each
             for each in self.active
@@ -92,7 +95,7 @@ class GroupView:
 
     @cached_property
     def leaving(self) -> list[Placement]:
-        """The placements that the current restart or move still has to end."""
+        """The placements that the current restart or move still has to withdraw or evict."""
         return list(filter(self.record.must_leave, self.active)) if self.record else []
 
     @property
@@ -104,7 +107,10 @@ class GroupView:
 
     @property
     def is_replicated(self) -> bool:
-        """Whether the group is declared by Deployments or StatefulSets, so that it can move."""
+        """Whether all members are replicas, such as a Deployment's, and the group is not inferred.
+
+        Only such a group can move to another cluster gradually instead of restarting.
+        """
         return not self.members.is_inferred and all(
             each.owner_kind in REPLICA_CONTROLLERS for each in self.members.declared.values()
         )

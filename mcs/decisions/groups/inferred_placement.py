@@ -1,7 +1,8 @@
-"""Keeps the pods of an inferred group in one cluster, without ever preventing them from starting.
+"""Keeps the pods of an inferred group in one cluster.
 
 No user has asked for such a group, so its pods must not be worse off than plain pods. Unlike a
-gang, the group never waits for a number of members.
+gang, the group does not require a minimum number of members. However, members can be kept out of a
+source that is too small for the group (see `_exclude_small_source`).
 
     situation                                         decision
     ------------------------------------------------  ------------------------------------------
@@ -122,7 +123,7 @@ def _exclude_small_source(
     waiting: Sequence[EquivalenceClass],
     large_enough: Sequence[str],
 ) -> Excluded | None:
-    """Return the verdict that keeps members from tying their group to a source that is too small.
+    """Return the verdict that excludes a source that is too small for the whole group, or None.
 
     The verdict does not apply to the members that fit on no node of the source. If the source finds
     a node for one of those members after all, the rest of the group follows that member.
@@ -138,8 +139,8 @@ def _exclude_small_source(
         return Excluded(
             reason=Exclusion.GROUP_ELSEWHERE, detail=large_enough[0], is_firm=lacks_nodes
         )
-    # A group that states its size is useless in part. Its partial start is harmless only if mcs can
-    # restart the group later.
+    # A workload with a fixed number of pods makes no progress until all of them run. A partial
+    # start is harmless only if mcs can restart the group later.
     needs_all = any(each.expected and not each.elastic for each in members.declared.values())
     if lacks_nodes or (recovers and needs_all and not can_replace_all(members)):
         return Excluded(reason=Exclusion.GROUP_ELSEWHERE)

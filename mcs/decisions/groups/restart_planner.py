@@ -35,11 +35,14 @@ from mcs.projections.groups import GroupKey
 from mcs.projections.placement import Placement
 
 MAX_NAMES_LENGTH: Final = 400
-"""The most characters that names may take in a command, which must fit into a pod's condition."""
+"""The maximum total length of the names in a restart command, which a pod's condition shows."""
 
 
 class RestartPlanner:
-    """The search for restarts during one cycle, which uses the capacity that waiting pods left."""
+    """A planner for the group restarts of one cycle.
+
+    The planner uses the capacity that remains after the cycle has placed the waiting pods.
+    """
 
     def __init__(self, evaluator: Evaluator, preemption: PreemptionPlanner) -> None:
         self._evaluator = evaluator
@@ -48,10 +51,11 @@ class RestartPlanner:
         self._has_booked_earlier_restarts = False
 
     def plan(self, group: GroupView, *, may_queue: bool) -> GroupRecovery | None:
-        """Return how a degraded group gets to a cluster that fits it, or None if there is none.
+        """Plan the restart or move of a degraded group, or return None if neither is possible now.
 
-        If `may_queue` is true, a group whose cluster has become too small also restarts for a busy
-        cluster. The group then frees its nodes, and waits as a whole like a new group.
+        If `may_queue` is true and the group's cluster has become too small, the plan may name a
+        cluster that is large enough but currently full. The group then frees its nodes, and waits
+        in the queue like a new group.
         """
         is_replicated = group.is_replicated
         is_complete = len(group.active) + len(group.waiting) >= group.needed_count
@@ -120,7 +124,7 @@ class RestartPlanner:
     def _find_free_cluster(self, group: GroupView) -> str:
         """Return a cluster with room for all members that do not run there yet, or ""."""
         used = {each.target for each in group.active}
-        # A group that is already split needs less room in each of its clusters.
+        # If the group is split, try its own clusters first, where fewer members need new nodes.
         candidates = sorted(used) if len(used) > 1 else []
         if group.record is not None and group.record.recovery.target:
             candidates.insert(0, group.record.recovery.target)
@@ -131,7 +135,10 @@ class RestartPlanner:
         return self._book(group, self._list_arriving(group, ""), "", excluded=used)
 
     def _find_larger_cluster(self, group: GroupView) -> str:
-        """Return a cluster that is large enough for a group whose own cluster is not, or ""."""
+        """Return a cluster that would fit the whole group if that cluster were empty.
+
+        Return "" if there is no such cluster, or if the group's current cluster is large enough.
+        """
         counts = Counter(self._list_arriving(group, ""))
         names = list_large_clusters(self._state, self._evaluator, counts)
         is_needed = names and not any(each.target in names for each in group.active)
@@ -175,7 +182,10 @@ class RestartPlanner:
         excluded: Collection[str] = (),
         keep: bool = False,
     ) -> str:
-        """Return the cluster in which the pods fit together, or "". `cluster` limits the search."""
+        """Return a cluster in which the pods fit together, or "".
+
+        If `cluster` is set, only that cluster is tried. The bookings remain only if `keep` is true.
+        """
         evaluator, backlog = self._evaluator, self._state.backlog
         taken = list_taken_nodes(group.members, group.active)
         # The members that leave must not count against their replacements in topology rules.
@@ -215,7 +225,7 @@ def check_replacements(
 def add_obstacle(
     recovery: GroupRecovery, obstacle: GroupObstacle, group: GroupView, pods: Sequence[Placement]
 ) -> GroupRecovery:
-    """Return `recovery` with the reason why `pods` stay, and with the way to restart them."""
+    """Return `recovery` with an obstacle, and with the objects for a manual restart of `pods`."""
     restart = plan_manual_restart(group, pods)
     # The command names each Job three times.
     fits = len(" ".join(restart.pods + 3 * restart.jobs)) <= MAX_NAMES_LENGTH
@@ -232,7 +242,7 @@ def plan_manual_restart(group: GroupView, pods: Sequence[Placement]) -> ManualRe
     for each in sorted((*stuck, *pods), key=lambda each: (each.is_immovable, each.name)):
         member = group.members.declared[each.uid]
         if member.workload.startswith("job/"):
-            # A JobSet would resume a suspended Job at once.
+            # Suspend the JobSet if there is one, because it would resume a suspended Job at once.
             jobs[f"jobset/{member.job_set}" if member.job_set else member.workload] = member.queued
         else:
             others[each.uid] = each.name

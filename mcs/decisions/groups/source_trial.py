@@ -1,4 +1,4 @@
-"""Lets the source try a gang for which every cluster seems too small.
+"""Places a gang in its source cluster as a trial if every cluster seems too small.
 
 The source may have an autoscaler or a scheduler that mcs does not know. The gang is therefore
 placed there once without nodes, and `relocation` withdraws the gang if no member gets a node.
@@ -29,7 +29,7 @@ def try_source(evaluator: Evaluator, members: GroupMembers, refused: GangOutcome
     if not classes or members.served or members.may_span_clusters or refused.is_provisional:
         return refused
     proxies = [state.backlog.proxies[uid] for *_, uid in members.waiting[: len(classes)]]
-    # A trial can end in a partial start, from which only replaceable members recover.
+    # A trial may start only some members. mcs can undo that only if controllers would replace them.
     if any(each.attempts or each.backoff for each in proxies) or not can_replace_all(members):
         return refused
     if not _has_waited(evaluator, proxies[-1].uid):

@@ -126,7 +126,8 @@ class Placer:
         for stage in stages:
             if silent:
                 postponed.append(stage)
-                # The evaluator caches its results by variant, so all pods of a class share one.
+                # Reuse the same variant for all pods of a class, because the evaluator caches its
+                # results by variant.
                 if stage not in variants:
                     variants[stage] = stage.skip_clusters(silent)
             yield variants.get(stage, stage)

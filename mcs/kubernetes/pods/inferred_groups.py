@@ -1,9 +1,10 @@
-"""Inference of a pod's group from well-known labels, or from the signs in `peer_addresses`.
+"""Infers a pod's group from well-known labels, or from its spec (see `peer_addresses`).
 
 The pods of such a workload connect to each other by pod IP address, so they belong in one cluster.
 `mcs.decisions.groups.inferred_placement` describes how they are placed.
 
-Sources: `labelPod` and `configureSubmitterContainer` in KubeRay; `labelAndAnnotateObject` in
+The labels are taken from the source code of these tools:
+`labelPod` and `configureSubmitterContainer` in KubeRay; `labelAndAnnotateObject` in
 JobSet, which Kubeflow Trainer uses too; pkg/webhooks/pod_webhook.go in LeaderWorkerSet;
 `KubernetesConf.labels` in Spark; `defaultLabels` in the MPI Operator.
 """

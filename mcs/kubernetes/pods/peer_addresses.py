@@ -1,11 +1,12 @@
-"""General signs that pods address each other, which do not depend on the labels of a tool.
+"""Detects from a pod's spec, without tool-specific labels, that the pod connects to peer pods.
 
 A pod has peers if it has a `subdomain`, or if its environment or command names the leader of a
 distributed training run. The MPI Operator and the `svc` plugin of Volcano set a subdomain too.
 
-The subdomain of a StatefulSet or Deployment is no such sign. Every StatefulSet has a subdomain,
-even if its replicas are independent, and servers are often meant to run in several clusters. The
-replicas of a StatefulSet are peers only if their environment or command uses that subdomain.
+In a StatefulSet or Deployment, a subdomain alone does not imply peers. Every StatefulSet has a
+subdomain, even if its replicas are independent, and servers are often meant to run in several
+clusters. The replicas of a StatefulSet are peers only if their environment or command uses that
+subdomain.
 """
 
 from __future__ import annotations

@@ -184,7 +184,10 @@ def remove_merged_tolerations(
 def restore_default_limit(
     on_proxy: Sequence[Toleration], originals: Sequence[Toleration]
 ) -> list[Toleration]:
-    """Restore the default toleration of `not-ready` if it is among the saved `originals`."""
+    """Return a proxy's tolerations with Kubernetes' default toleration of `not-ready` restored.
+
+    `originals` holds the pod's saved tolerations, from which mcs derived the default's replacement.
+    """
     replacement = _build_not_ready_toleration(originals)
     return [_DEFAULT_NOT_READY if item == replacement else item for item in on_proxy]
 

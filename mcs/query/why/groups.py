@@ -148,7 +148,7 @@ class GroupDiagnosis:
         )
 
     def _list_ways_to_add_members(self) -> list[str]:
-        """Return the commands that make the only workload of a gang create enough pods."""
+        """Return advice on how to create a gang's missing pods, if one workload owns the gang."""
         members, namespace = self._members, self._proxy.namespace
         workload, *others = {each.workload for each in members.declared.values()}
         count, size = len(members.declared) - len(members.ended), members.size
