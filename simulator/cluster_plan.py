@@ -42,7 +42,7 @@ class ClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
         region: The region label of the nodes, or empty. Each node then also has its own zone.
         limits: The millicores of `cpu` and the number of `pods` that each other source may use.
         schema: If not 0, an older event schema that the agents use even after an upgrade.
-        nominates: Whether the kube-scheduler keeps the room of its victims for a preemptor.
+        nominates: Whether the kube-scheduler saves preempted capacity for the preempting pod.
     """
 
     name: str

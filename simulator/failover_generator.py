@@ -30,7 +30,7 @@ _PODS: Final = (("small", 200, ""), ("large", 1500, ""), ("pinned", 200, "c2"))
 
 
 def generate_failover_plan(seed: int, random: Random) -> Plan:
-    """Generate a plan in which the roomiest target fails a moment before pods are created."""
+    """Generate a plan in which the target with the most room fails just before pods are created."""
     bursts = (
         Burst(
             at_s=_FAILS_AT_S + 0.1, cluster="c1", name=name, count=2, milli=milli, run_s=20, pin=pin
@@ -65,7 +65,7 @@ def _draw_target_faults(random: Random) -> list[Fault]:
 
 
 def _draw_leader_change(random: Random) -> list[Fault]:
-    # The change comes either right after the placement, or around its withdrawal.
+    # The leader changes either right after the placement, or around its withdrawal.
     at_s = _FAILS_AT_S + random.choice((random.uniform(0, 2), random.uniform(10, 16)))
     choices: list[list[Fault]] = [
         [],

@@ -67,7 +67,8 @@ def generate_groups_plan(seed: int, random: Random) -> Plan:
         faults=tuple(sorted(faults, key=lambda item: item.at_s)),
         score=random.choice(("auto", "binpack", "prefer-home")),
         reserve_after_s=random.choice((0, 0, 0, 5)),
-        # The agents' own time limits cannot be shortened, so a few runs keep the default time.
+        # The agents' own time limits cannot be shortened, so a few runs keep the default
+        # `restart_after_s`.
         restart_after_s=45 if random.random() < 0.03 else 4,
     )
 
@@ -107,7 +108,7 @@ def _draw_group(random: Random, name: str, replicas: int) -> GroupWorkload:
 
 
 def _draw_life(random: Random, group: GroupWorkload) -> list[Operation]:
-    """Draw the updates and disruptions of a group, and return them together with its creation."""
+    """Return the operations that create a group, and then randomly update and disrupt it."""
     life: list[Operation] = [group]
     at_s = group.at_s
     # Kubernetes itself never replaces a Pending pod of an `OrderedReady` StatefulSet.

@@ -128,7 +128,7 @@ async def _check_guarantee(world: World, users: Users) -> None:
 
 
 async def _check_groups(world: World, users: Users) -> None:
-    """Wait until every group has the outcome that mcs owes to it (I16), and then delete it."""
+    """Wait until every group has an outcome that I16 permits, and then delete the groups."""
     await users.groups.wait_for_outcomes()
     users.groups.delete_workloads()
     await _wait_for_lost_appends(world)

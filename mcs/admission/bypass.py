@@ -10,7 +10,8 @@ from typing import Final
 from mcs.kubernetes.json_data import Json, get_list
 
 _CONDITION: Final = "switched-off"
-# The other webhooks protect existing pods, or admit the pods that only mcs can place.
+# The other webhooks stay active, because they protect existing pods or admit pods that only mcs can
+# place.
 _SKIPPED_WEBHOOKS: Final = ("children", "elect-jobs", "elect-all", "workloads", "hints")
 
 

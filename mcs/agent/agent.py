@@ -140,7 +140,8 @@ class Agent:
         """Return the Lease annotation that confirms that this agent creates no more delegates.
 
         A leader that has not joined the federation, for example because NATS is down, does not
-        watch the switch. It creates no delegates either, and writes its identity instead.
+        watch the switch. Such a leader cannot create delegates, and uses its identity as the
+        confirmation.
         """
         value = self.context.switch.get_confirmation() if self.context else self._lease.identity
         return {Keys(self.settings.domain).switched_off_annotation: value or None}

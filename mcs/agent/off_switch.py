@@ -33,7 +33,7 @@ class OffSwitch:
         return bool(self._since)
 
     def get_confirmation(self) -> str:
-        """Return the time of `mcs cluster off`, or "" while a delegate can still appear."""
+        """Return when mcs was switched off, or "" if a delegate could still be created."""
         return self._since if self.is_off and not self.may_create_delegates() else ""
 
     def subscribe(self, listener: Callable[[], None]) -> None:

@@ -117,7 +117,7 @@ class PodStateWriter:
         )
 
     def _check(self, pod: Pod, action: PodAction) -> PodState:
-        """Return the state of a pod, after checking that the table allows the action."""
+        """Return a pod's state, after checking that the transition table allows the action."""
         state = get_pod_state(pod, self._keys)
         if find_transition(state, action) is None:
             message = f"pod {get_pod_key(pod)} is {state}, so the action '{action}' does not apply"

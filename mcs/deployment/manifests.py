@@ -306,7 +306,7 @@ def _build_policies(namespace: str, keys: Keys, stand_in_image: str | None) -> l
         build_policy_binding(GATE_POLICY),
         build_gate_warning_policy(keys),
         build_policy_binding(GATE_WARNING_POLICY, "Warn"),
-        # The lists must be enforced before `mcs-hold` skips the namespaces that have a list.
+        # Apply these policies first, because `mcs-hold` skips namespaces that have a hold list.
         *build_hold_list_policies(user, keys),
         *build_hold_policy(keys),
         *build_fallback_policy(keys),

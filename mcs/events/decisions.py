@@ -325,7 +325,7 @@ class PodDeferred(ProxyDecision, tag="pod.deferred", frozen=True, kw_only=True):
 class GroupChanged(ProxyDecision, tag="group.changed", frozen=True, kw_only=True):
     """The decision on how to proceed with a pod group that runs only in part.
 
-    The pod is a member that cannot start, that is due for eviction, or that was named earlier.
+    The event names a member that cannot start, is due for eviction, or was in an earlier decision.
 
     Attributes:
         group: The name of the group.

@@ -37,7 +37,7 @@ class Group(EventPart, frozen=True, kw_only=True):
             or `deployment/web`. It is "" for a bare pod.
         job_set: The name of the JobSet that manages the member's Job, if there is one.
         revision: The version of the pod template, if the workload replaces its pods in rollouts.
-        retries: The number of further evicted pods that the workload is certain to replace.
+        retries: How many more evicted pods the workload is certain to replace.
         elastic: Whether the workload keeps working while members are missing, as Ray and Spark do.
         pinned: Whether an annotation pins the member, and thus its replacement, to a cluster.
         succeeded: The Job's count of succeeded pods. It is set only for unbound gang members.
@@ -141,7 +141,7 @@ class GroupObstacle(StrEnum):
 
 
 class ManualRestart(EventPart, frozen=True, kw_only=True):
-    """The objects with which a person can restart the running members of a group.
+    """The Jobs and pods on which a user must act to restart a group manually.
 
     Attributes:
         jobs: The Jobs and JobSets to suspend and resume, as kubectl names them.
@@ -157,7 +157,7 @@ class ManualRestart(EventPart, frozen=True, kw_only=True):
 
 
 class GroupRecovery(EventPart, frozen=True, kw_only=True):
-    """The progress of a group that runs only in part.
+    """The recovery state of a partly running group.
 
     Attributes:
         state: `DEGRADED`, `BLOCKED`, `RESTARTING` or `MOVING`.

@@ -44,7 +44,7 @@ async def switch_contexts(
     namespace: str,
     kubeconfig: str = "",
 ) -> None:
-    """Switch mcs off or on in kubeconfig contexts. A failure in one does not affect the others.
+    """Switch mcs off or on in kubeconfig contexts. Continue if one of the contexts fails.
 
     Raises:
         NotReady: The command has failed in some of the clusters.
@@ -94,7 +94,7 @@ async def switch_contexts(
 async def switch_cluster(
     api: Cluster, context: str, namespace: str, clock: Clock, *, off: bool
 ) -> SwitchedCluster:
-    """Set both parts of the switch in one cluster. It is safe to repeat this.
+    """Update the namespace annotation and the webhooks of one cluster. This is idempotent.
 
     Raises:
         BadSettings: mcs is not installed in the namespace.

@@ -102,7 +102,7 @@ class WaitingPodReleaser:
         self._progress = progress
         self._slots = asyncio.Semaphore(_CONCURRENT_WRITES)
         self._released = 0
-        # The pods that keep waiting, by the reason and its remedy.
+        # The pods that were not released, keyed by the text that gives the reason and remedy.
         self._left: defaultdict[str, list[Pod]] = defaultdict(list)
 
     async def run(self) -> None:
@@ -272,8 +272,9 @@ def _always_restarts(pod: Pod) -> bool:
 async def _wait_until_stopped(cluster: SwitchedCluster, clock: Clock, timeout_s: float) -> bool:
     """Wait until no delegate can appear in a cluster anymore, or return False after a timeout.
 
-    The leading agent confirms the switch in its Lease. Otherwise, no agent may have been active for
-    `_SILENCE_S`. An agent that becomes active later reads the switch before it creates a pod.
+    The leading agent confirms the switch in its Lease. Without that confirmation, wait until no
+    agent has been active for `_SILENCE_S`. An agent that becomes active later reads the switch
+    before it creates a pod.
     """
     deadline_s = clock.monotonic() + timeout_s
     seen, confirmation = await _read_lease(cluster)

@@ -15,7 +15,7 @@ from mcs.kubernetes.pod_state import find_hold
 from mcs.names import Keys
 
 UID_PREFIX_LENGTH: Final = 8
-"""The number of characters of a UID that distinguish a held pod from a later pod of its name."""
+"""The length of the UID prefix that distinguishes a held pod from a later pod of the same name."""
 
 
 class HoldListStage(StrEnum):
@@ -42,7 +42,8 @@ class HoldList(NamedTuple):
 def format_hold_entry(pod: Metadata, keys: Keys) -> str:
     """Return a pod's entry, such as `web-0/1f0c93ab.2`, or "" if the pod is not held.
 
-    The entry ends with the attempt, so that each new hold changes the Namespace's resourceVersion.
+    The entry ends with the attempt number, so that each new hold changes the Namespace's
+    resourceVersion.
     """
     uid, dot, attempt = find_hold(Pod(metadata=pod), keys).partition(".")
     return f"{pod.name}/{uid[:UID_PREFIX_LENGTH]}.{attempt}" if dot else ""

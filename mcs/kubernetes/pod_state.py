@@ -107,7 +107,7 @@ def find_local_placement(pod: Pod, keys: Keys) -> PlacementId | None:
 
 
 def find_fixed_target(pod: Pod, keys: Keys) -> str:
-    """Return the target to whose virtual node a pod was bound after it had lost its gate, or ""."""
+    """Return the target of a pod that was bound to a virtual node after losing its gate, or ""."""
     node, annotations = pod.spec.node_name or "", pod.metadata.annotations or {}
     is_fixed = keys.placement_annotation in annotations and is_virtual_node_name(node)
     return node.removeprefix(VIRTUAL_NODE_PREFIX) if is_fixed else ""
@@ -130,7 +130,7 @@ def is_former_proxy(pod: Pod, keys: Keys) -> bool:
 
 
 def find_keys_of_placement(pod: Pod) -> Keys | None:
-    """Return the keys whose placement annotation a pod has, for code that has no settings."""
+    """Return the `Keys` for the domain of a pod's placement annotation, without using settings."""
     for key in pod.metadata.annotations or ():
         if key.endswith(f"/{PLACEMENT}"):
             return Keys(key.rpartition("/")[0])
@@ -149,7 +149,7 @@ def may_need_delegate(pod: Pod) -> bool:
 
 
 def is_hidden_from_kube_scheduler(pod: Pod) -> bool:
-    """Return whether only mcs can give a node to an unbound pod, which need not be elected."""
+    """Return whether only mcs can bind an unbound pod, whether or not the pod is elected."""
     return not pod.spec.node_name and (_is_gated(pod) or _is_routed_to_mcs(pod))
 
 

@@ -23,7 +23,7 @@ _OBSTACLES: Final = {
 
 
 def format_recovery(recovery: GroupRecovery | None, namespace: str, pod: str) -> str:
-    """Return the rest of a sentence about the group of `pod`, followed by any remedies."""
+    """Return the group's state and any remedies, to complete a sentence about the group."""
     if recovery is None:
         return "no longer runs in part"
     return ". ".join((format_progress(recovery), *list_remedies(recovery, namespace, pod)))
@@ -44,7 +44,7 @@ def format_progress(recovery: GroupRecovery) -> str:
 
 
 def list_remedies(recovery: GroupRecovery, namespace: str, pod: str) -> list[str]:
-    """Return a sentence without a full stop for each way in which a person can help the group."""
+    """Return each manual remedy for the group as a sentence without a final period."""
     if recovery.obstacle is None:
         return []
     if recovery.restart is None:
@@ -57,7 +57,7 @@ def list_remedies(recovery: GroupRecovery, namespace: str, pod: str) -> list[str
 
 
 def format_budget_remedy(namespace: str) -> str:
-    """Return a sentence without a full stop that says how to let a denied eviction succeed."""
+    """Return advice on how to unblock a denied eviction, without a final period."""
     command = format_kubectl(namespace, "get", "pdb")
     return f"Find the PodDisruptionBudget with `{command}`, and let it allow more disruptions"
 

@@ -319,7 +319,7 @@ def _explain(view: ProxyView) -> tuple[ProxyStep, ...]:
         # message is truncated at its end, and the forecast must remain visible.
         parts += [view.expected] if view.expected else []
         parts.append(format_deferral(view.deferred, view.proxy.metadata.name))
-        # Only the group's restart or a person ends this wait, so omit the forecast. Omit an
+        # Only a group restart or manual action ends this wait, so omit the forecast. Omit an
         # earlier rejection too, because the command would be cut off if the message were too long.
         if view.deferred.recovery is not None and view.deferred.recovery.target:
             del parts[:-1]

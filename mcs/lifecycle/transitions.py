@@ -96,7 +96,7 @@ WAIT_ENDS: Final = {
     PLACED_LOCALLY: "A binding by the source's scheduler, or `--stuck-after`",
     DELEGATING: "The start of a delegate. Another cluster is tried after `--stuck-after`.",
 }
-"""The event or the time limit that ends each state in which an elected pod has no node."""
+"""For each state in which an elected pod has no node, the event or timeout that ends the state."""
 
 _BY_STATE_AND_ACTION: Final = {
     (state, row.action): row for row in TRANSITIONS for state in row.before

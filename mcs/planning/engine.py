@@ -381,8 +381,8 @@ class SimulationEngine(ABC, Generic[Time]):
         }
 
     def _stops_pod(self, event: PlacementWithdrawn) -> bool:
-        """Return whether a withdrawal ends a delegate now, which an eviction request does not."""
-        # A pod that was really evicted ends at the recorded time of its deletion.
+        """Return whether a withdrawal ends a delegate now, rather than requesting its eviction."""
+        # If the pod was evicted in the real history, it ends at its recorded deletion time.
         has_started = self.state.ledger.placements[event.placement].is_immovable
         return event.uid not in self._terminating and not (event.gang_failure and has_started)
 

@@ -87,7 +87,7 @@ def forecast(
 
 
 def _needs_waiting_members(group: GroupView) -> bool:
-    """Return whether a group has placed members that may never end without the waiting members."""
+    """Return whether a group's placed members may need its waiting members in order to finish."""
     return bool(group.active) and (
         group.members.is_inferred or len(group.active) < group.needed_count or group.is_replicated
     )
@@ -96,7 +96,7 @@ def _needs_waiting_members(group: GroupView) -> bool:
 def _simulate_forecasts(
     state: State, waiting: set[str], draws: int, lasting: Collection[str]
 ) -> dict[str, Forecast]:
-    """Forecast the start of waiting pods, if the group members in `lasting` keep running."""
+    """Forecast when waiting pods start, assuming that the members in `lasting` keep running."""
     forecasts: dict[str, Forecast] = {}
     if not waiting:
         return forecasts

@@ -160,7 +160,7 @@ def _fold_node_reservation(state: ProjectionTables, event: NodesReserved | Nodes
 def _evict(state: ProjectionTables, event: ProxyEvicted) -> None:
     placement = state.ledger.placements.get(event.placement)
     if placement is not None and event.reason is TerminationCause.CANNOT_START:
-        # The replacement is a new pod, which would otherwise go to the same node.
+        # Back off from the target, or the replacement pod would be sent to the same node.
         back_off_from_target(state, placement)
     state.ledger.mark_evicted(event.placement)
     state.backlog.mark_ended(event.uid)

@@ -34,7 +34,8 @@ def record_failed_attempt(state: ProjectionTables, placement: Placement, namespa
         for cluster, other in proxy.backoff.items():
             changed = state.objects.get_last_change_sequence(cluster, namespace)
             if state.features.failover and changed > other.known_objects and not other.is_permanent:
-                # The change has ended the earlier back-off, but must not cancel the source's turn.
+                # An object change has already ended this back-off. Mark the change as seen, so that
+                # it does not also end the back-off that is set below.
                 other.until_ms, other.known_objects = 0, changed
             other.until_ms = max(other.until_ms, state.elapsed_ms + turn_ms)
     state.backlog.refresh_phase_and_indexes(placement.uid)
@@ -44,7 +45,7 @@ def record_revocation(state: ProjectionTables, placement: Placement) -> None:
     """Free the booking of a revoked placement, and count that placement as a failed attempt."""
     state.inventory.free_allocation(placement.id)
     if not state.is_silent(placement.target):
-        # The target sends heartbeats, so nothing else would keep new pods away from it.
+        # The target still sends heartbeats, so only a back-off keeps new pods away from it.
         back_off_from_target(state, placement)
     record_failed_attempt(state, placement, placement.namespace)
 

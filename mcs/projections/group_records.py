@@ -14,7 +14,7 @@ from mcs.projections.groups import GroupKey, GroupName
 from mcs.projections.placement import Placement
 
 MAX_PAST_GROUPS: Final = 1024
-"""The maximum number of `GroupPast` entries. The oldest entry of a deleted group goes first."""
+"""The limit on `GroupPast` entries. The oldest entry of a deleted group is dropped first."""
 
 FORGET_RESTARTS_MS: Final = 2 * 3_600_000
 """The time without a restart after which a group's earlier restarts no longer count."""
@@ -91,7 +91,7 @@ class GroupRecords:
 
     def __init__(self, existing: Container[GroupName]) -> None:
         self.recovering: dict[GroupKey, RecoveryRecord] = {}
-        # Restarts are stored under the empty owner, because a restart can change the owner.
+        # Restarts are stored with "" as the owner, because a restart can change the owner.
         self._past: dict[_OwnerKey, GroupPast] = {}
         self._existing = existing
         self._recovering_digest: TableDigest[GroupKey] = TableDigest()
@@ -146,7 +146,7 @@ class GroupRecords:
         )
 
     def record_eviction(self, key: GroupKey, now_ms: int) -> None:
-        """Restart the time limit of a recovering run, because an eviction is due or has ended."""
+        """Reset the timer of a recovering run, because an eviction was requested or completed."""
         if (record := self.recovering.get(key)) is not None:
             record.since_ms = now_ms
             self._recovering_digest.mark_changed(key)

@@ -150,7 +150,7 @@ def _is_filled_by(members: GroupMembers, kind: str) -> bool:
 
 
 def _count_pods_by_owner(members: GroupMembers, kind: str) -> list[int]:
-    """Return the member count of each owner of a kind, or [] for `_KINDS_WITHOUT_RUNS`."""
+    """Count the members per owner of this kind. Return [] for `_KINDS_WITHOUT_RUNS`."""
     if kind in _KINDS_WITHOUT_RUNS:
         return []
     return [count for owner, count in members.owners.items() if owner.startswith(f"{kind}/")]

@@ -94,8 +94,8 @@ class GroupMembers:
             numbers[key] = max(numbers.get(key, 0), self.declared[uid].revision_number)
             appeared[key] = min(appeared.get(key, created), created)
         # Older agents and some controllers provide no revision numbers. In that case, assume that
-        # the revision whose first pod appeared last is current. The newest pod is no evidence,
-        # because an old ReplicaSet still replaces its own pods.
+        # the revision whose first pod appeared last is current. The newest pod may still have an
+        # old revision, because an old ReplicaSet still replaces its own pods.
         newest = dict(sorted(appeared, key=lambda key: (numbers[key], appeared[key], key)))
         if len(newest) == len(appeared):
             return set()

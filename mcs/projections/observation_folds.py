@@ -261,7 +261,7 @@ def _fold_delegate(
     if placement.stage >= ENDED and not had_ended:
         _record_gang_success(state, placement)
         _record_finished_eviction(state, placement)
-    # A revocation has already ended its attempt, and the pod may run elsewhere by now.
+    # A revoked placement already counts as a failed attempt, and its pod may now run elsewhere.
     if not placement.is_revoked:
         _apply_delegate_report(state, placement, event)
     return None

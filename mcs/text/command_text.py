@@ -30,7 +30,7 @@ class CommandSentence:
         return Measurement(size.minimum + margin, size.maximum)
 
     def __rich_console__(self, _console: Console, options: ConsoleOptions) -> RenderResult:
-        """Yield the sentence, or its prose and its commands in turn."""
+        """Yield the whole sentence, or its text and commands on separate lines if it must wrap."""
         if not self._has_command or self._text.cell_len <= options.max_width:
             yield self._text
             return

@@ -92,7 +92,7 @@ class GangPlacementChecker:
     def _add_member(self, name: GangKey, uid: str, owner: str) -> None:
         earlier = self._list_members(name)
         if all(member.ended for member in earlier):
-            # A replacement continues the run of its owner.
+            # A replacement pod belongs to the same run as the earlier pods of its owner.
             self._superseded.update(
                 each.uid
                 for gang, each in self._members.values()
@@ -154,7 +154,7 @@ class GangPlacementChecker:
         groups = {each.uid: each.group for each in existing if each.group}
         current = (each.revision for each in groups.values() if each.revision)
         newest = max(current, key=revisions.index, default="")
-        # The size of a member also counts while its revision is not known.
+        # Use the group sizes declared by members whose revision is the newest or is unknown.
         sizes = {uid: group.size for uid, group in groups.items() if group.revision in {newest, ""}}
         counted = {each.uid for each in existing if self._is_placed(each)}
         counted.update(

@@ -11,9 +11,6 @@ A Binding by the source's own scheduler is not a choice of mcs, so these rules d
 
 `check_cycle` also checks the queue order (I15). Finally, it checks that an older agent gets a
 separate deferral for each pod, because that agent would miss the updates for a whole class (I2).
-
-`check_cycle` also checks the queue order (I15), and that no pod of an older agent shares its
-deferral, because such an agent would miss the later reasons (I2).
 """
 
 from __future__ import annotations

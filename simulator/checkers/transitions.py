@@ -33,7 +33,7 @@ class _PodChange(NamedTuple):
 
 
 def describe_transition(row: Transition) -> str:
-    """Return the text under which a run reports that it has reached a row."""
+    """Return the name of a transition, as it appears in the report of a run."""
     states = f"{' or '.join(sorted(row.before))} to {row.after}" if row.after else "same state"
     return f"pod transition: {row.action}, {states}"
 
@@ -51,7 +51,7 @@ class TransitionChecker:
         self._last_changes: dict[tuple[str, str, str], _PodChange] = {}
 
     def on_pod_change(self, _: WatchEventType, pod: TrackedPod, before: Json | None) -> None:
-        """Remember the change of a source pod, until it is known whether an agent has made it."""
+        """Store a change of a source pod until `check_write` shows whether an agent made it."""
         annotations = pod.manifest["metadata"].get("annotations") or {}
         if pod.elected or pod.local or self._keys.elect_annotation in annotations:
             change = _PodChange(

@@ -95,7 +95,7 @@ class Controller:
         return HEAD_MILLI if is_head else self.templates[revision].milli
 
     def count_retries(self) -> float:
-        """Return how many more lost pods a controller replaces, or less than 0 past its limit."""
+        """Return how many more lost pods would be replaced, which is negative past the limit."""
         return -1 if self.spec.kind == "Pod" else math.inf
 
     def allows_evictions(self, count: int) -> bool:

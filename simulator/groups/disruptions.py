@@ -1,4 +1,4 @@
-"""Disruptions that hit the node or the cluster in which a member of a group currently is."""
+"""Disruptions of the node or the cluster that currently hosts a member of a group."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ async def send_request(request: Callable[[], Awaitable[object]]) -> None:
 
 
 class Disruptor:
-    """The performer of `DisruptGroup` operations.
+    """An executor of `DisruptGroup` operations.
 
     Attributes:
         phase: The timer that ends all disruptions.
@@ -69,7 +69,8 @@ class Disruptor:
             case Disruption.CORDON_CLUSTER:
                 await self._cordon_cluster(cluster.name, for_s)
             case Disruption.LOSE_CLUSTER:
-                # Without its source, a workload cannot recover, so the source always returns.
+                # A workload cannot recover without its source, so the loss of a source is
+                # temporary.
                 await self._lose_cluster(
                     cluster.name, min(for_s, 15) if cluster is source else for_s
                 )
@@ -121,7 +122,7 @@ class Disruptor:
             await send_request(partial(patch, node, {"spec": {"unschedulable": None}}))
 
     async def _evict(self, pod: TrackedPod) -> None:
-        """Evict a pod. For a delegate, first evict its bound proxy, like the target's webhook."""
+        """Evict a pod. For a delegate, first evict its bound proxy, as the webhook does."""
         proxy = self._world.checkers.history.pods.get(pod.proxy_uid, pod)
         with suppress(ClusterError):
             for each in (proxy, pod):

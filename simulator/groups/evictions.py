@@ -1,7 +1,7 @@
 """Checks each request with which mcs ends a running member of a group (I16).
 
 - mcs evicts no pod that its controller would not replace.
-- mcs evicts no pod of a workload that runs whole.
+- mcs evicts no pod of a workload whose pods are all running.
 - mcs does not bypass a PodDisruptionBudget by deleting a running member.
 - mcs restarts a workload at most once for each operation or fault of the plan.
 """
@@ -18,7 +18,7 @@ from simulator.groups.truth import GroupTruth
 from simulator.world import World
 
 REACTION_S: Final = 1.0
-"""Time within which mcs must cancel its evictions after a workload has become whole."""
+"""Time within which mcs must cancel its evictions once all pods of a workload are running."""
 
 RECONNECT_S: Final = 15.0
 """Time after a fault during which the processes may still act on outdated information."""

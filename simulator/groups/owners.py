@@ -2,7 +2,7 @@
 
 After the fault phase, most disruptions continue. Each workload must reach one of these outcomes:
 
-- The workload runs whole, or is a Job that has ended.
+- All pods of the workload run, or it is a Job that has ended.
 - No permitted cluster has room for the whole workload.
 - Only a person can resolve the situation, and a pod names a command. The owner of the workload then
   runs that command, after which the workload must reach one of the other outcomes.
@@ -33,13 +33,13 @@ from simulator.plan import Burst
 from simulator.world import World
 
 RECOVERY_S: Final = 90
-"""Time that a workload may need besides its restarts, for back-offs and denied evictions."""
+"""Extra time that a workload gets for back-offs and denied evictions, on top of its restarts."""
 
 QUIET_S: Final = 5
-"""Time for which all workloads must keep their outcomes."""
+"""Time for which every workload must stay in a permitted outcome before the check passes."""
 
 PATIENCE_S: Final = 3
-"""Time for which a pod must name a command before its owner runs the command."""
+"""Time for which a pod must show a suggested command before the simulated user runs it."""
 
 EVICTION_RETRY_S: Final = 10
 """Time within which an agent repeats a denied eviction."""
@@ -48,13 +48,13 @@ _COMMAND: Final = re.compile(r"run `(kubectl [^`]*)`")
 
 
 class GroupOwners:
-    """The people who create, update and repair the workloads whose pods form groups."""
+    """The simulated users who create, update and repair the workloads whose pods form groups."""
 
     def __init__(self, world: World) -> None:
         self._world, self._truth = world, GroupTruth(world)
         self._disruptor = Disruptor(world, self._truth)
         self._groups: dict[str, Controller] = {}
-        # These count the seconds for which each workload has been stuck, and has named a command.
+        # The seconds for which each workload has been stuck, and has shown a suggested command.
         self._stuck_s: Counter[str] = Counter()
         self._advised_s: Counter[str] = Counter()
         # This holds the message of the last Event about each workload's group.
@@ -77,7 +77,7 @@ class GroupOwners:
         """Wait until every workload has had a permitted outcome for `QUIET_S`.
 
         Raises:
-            Violation: A workload stays stuck, or names a command without need (I16).
+            Violation: A workload stays stuck, or suggests an unnecessary command (I16).
         """
         world, quiet_s = self._world, 0
         bursts = (each for each in world.plan.workload if isinstance(each, Burst))

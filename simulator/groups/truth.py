@@ -1,4 +1,4 @@
-"""Determines from the real nodes and pods whether a workload runs whole, and where it could run.
+"""Determines from the actual nodes and pods whether a workload fully runs, and where it fits.
 
 This module uses no scheduling code of mcs, and does not read the event log.
 """
@@ -28,7 +28,7 @@ class GroupTruth:
         self._capacity = FreeCapacity(self._history)
 
     def find_real_pod(self, proxy: TrackedPod) -> TrackedPod | None:
-        """Return the pod that occupies an existing node for an elected pod, if there is one."""
+        """Return the local pod or delegate of an elected pod, if it is on an existing node."""
         for pod in (proxy, *self._history.delegates.get(proxy.uid, ())):
             has_node = pod.node in self._world.clusters[pod.cluster].nodes
             if has_node and pod.could_run and not pod.deleting:
@@ -54,7 +54,7 @@ class GroupTruth:
         )
 
     def find_room(self, group: Controller) -> str:
-        """Return a permitted cluster that has room for all pods that it does not run yet, or ""."""
+        """Return a permitted cluster that can fit the whole workload, or ""."""
         for name in self._world.clusters:
             virtual = self._history.nodes[group.spec.cluster].get(VIRTUAL_NODE_PREFIX + name)
             is_cordoned = name in self.cordoned or (

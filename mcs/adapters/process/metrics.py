@@ -400,7 +400,7 @@ def _count_recovering_groups(state: State) -> Metric:
         "Number of pod groups that run only in part, or that restart or move",
         labels=["state"],
     )
-    # Denied evictions count as blocked, so that one alert finds all groups that need a person.
+    # Denied evictions count as blocked, so that one alert finds all groups that need manual action.
     recoveries = (each.recovery for each in state.groups.recovering.values())
     states = [GroupState.BLOCKED if each.obstacle else each.state for each in recoveries]
     for each in (GroupState.DEGRADED, GroupState.BLOCKED, GroupState.RESTARTING, GroupState.MOVING):

@@ -19,7 +19,7 @@ from mcs.runtime.lasting_failures import LastingFailureTracker
 TERMINATION_MARGIN_S: Final = 30.0
 """How long a delegate may outlast its grace period before it is reported as blocked."""
 SILENT_KUBELET_MARGIN_S: Final = 2.0
-"""The margin for a delegate that is stuck because its kubelet has never reported a status."""
+"""The shorter margin that applies if the delegate's kubelet has never reported a status."""
 
 
 class DelegateBlockerReporter:

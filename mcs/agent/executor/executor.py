@@ -148,9 +148,9 @@ class PlacementExecutor:
     def _assume_creates_in_flight(self) -> None:
         """Assume that the previous leader may still be creating each withdrawn delegate.
 
-        This applies only to placements whose delegate was never seen. A placement that is still
-        wanted needs the assumption only while mcs is switched off. Otherwise, the executor sends
-        the create request again, and the response shows whether the delegate exists.
+        This applies only to placements whose delegate was never seen. While mcs is switched off, it
+        also applies to placements that are not withdrawn. While mcs is on, the executor repeats the
+        create request of such a placement, and the response shows whether the delegate exists.
         """
         for placement in self._placements.ledger.placements.values():
             unseen = (

@@ -28,7 +28,7 @@ class LocalPodMover:
     async def apply(
         self, pod: Pod, step: ReturnToQueue | BindToVirtualNode | NoActionNeeded
     ) -> float | None:
-        """Take a local pod out of its placement, and return the seconds until the next step.
+        """Work on ending a local pod's placement, and return the seconds until the next step.
 
         A move can take several requests, and kube-scheduler may bind the pod to a real node in
         between. The pod then stays, and a later call reverts the changes.
@@ -70,7 +70,8 @@ class LocalPodMover:
             if not (self._holds.is_verified(uid, hold) or self._holds.is_ineffective(uid)):
                 return delay_s
         except (Forbidden, Invalid) as error:
-            # Another policy has refused the dry run, which must not tie the group to its source.
+            # Another admission policy has refused the dry run. Requeue the pod anyway, or its group
+            # could never leave the source.
             _logger.warning("cannot verify the hold of pod %s: %s", get_pod_key(pod), error)
         await self._writer.requeue(pod)
         _logger.debug("local pod %s waits for its group again", get_pod_key(pod))

@@ -18,7 +18,7 @@ from mcs.projections.placement import Placement
 
 CHECK_INTERVAL_S: Final = 10.0
 STALLED_AFTER_S: Final = 40.0
-"""The time limit while no other delegate appears. A single request times out after 35 seconds."""
+"""The time limit for a creation if no other delegate appears. A request times out after 35 s."""
 BUSY_LIMIT_S: Final = 600.0
 """The time limit while other delegates keep appearing, for example during a burst of pods."""
 WITHDRAWAL_LIMIT_S: Final = 120.0

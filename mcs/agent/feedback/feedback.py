@@ -459,7 +459,7 @@ class ProxyFeedbackController:
         absent_before: set[str] = set()
         while True:
             await self._clock.sleep(CLEANUP_INTERVAL_S)
-            # A local pod keeps its placements, because it may have to leave with its group.
+            # Keep the placements of a local pod, because mcs may evict it when its group moves.
             absent = {uid for uid in self._views.list_proxy_uids() if self._pods.get(uid) is None}
             for uid in absent & absent_before if self._pods.synced.is_set() else ():
                 self._views.forget(uid)

@@ -25,7 +25,7 @@ from mcs.projections.placement import Placement
 from mcs.runtime.workqueue import WorkQueue
 
 REPEAT_S: Final = 300.0
-"""The interval at which an Event with a command is recorded again, because Events expire."""
+"""How often an Event that suggests a command is recorded again, because Events expire."""
 
 
 class GroupStateReporter:
@@ -58,7 +58,8 @@ class GroupStateReporter:
             self._changes[key] = stored.sequence, event
             self._queue.add(key)
         elif isinstance(event, PodPlaced):
-            # The member's deferral showed the command, but a placement ends that deferral.
+            # A waiting member shows the restart command in its reason for waiting. Once the member
+            # is placed, that reason disappears, so an Event must show the command.
             for key, (_, change) in self._changes.items():
                 if change.uid == event.uid:
                     self._queue.add(key)
@@ -71,8 +72,8 @@ class GroupStateReporter:
         if placement is not None and (event.recovery.obstacle or not placement.started):
             message = f"its group {format_recovery(event.recovery, event.namespace, event.name)}"
             reason = f"Group{event.recovery.state.capitalize()}"
-            # With the sequence, a group that returns to an earlier state gets a new Event. The
-            # newest Event thus always shows the current state.
+            # Include the decision's sequence, so that a group that returns to an earlier state gets
+            # a new Event. The newest Event thus always shows the current state.
             notice = ProxyNotice(
                 type="Warning", reason=reason, message=message[:MAX_MESSAGE], about=str(sequence)
             )

@@ -5,9 +5,9 @@ complete list never lacks a hold on which a delegate relies:
 
 - Each write has the resourceVersion of the Namespace as a precondition, and its entries are
   computed after that version was read. At most one outdated write can thus still succeed.
-- A list becomes partial before it becomes complete, and again before it is removed. One outdated
-  write thus cannot complete an absent list. A Binding also cannot slip between the two admission
-  policies, which read the Namespace one after the other.
+- A list becomes partial before it becomes complete, and again before it is removed. A single
+  outdated write thus cannot go from no list to a complete list. A Binding also cannot slip between
+  the two admission policies, which read the Namespace one after the other.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from mcs.runtime.workqueue import WorkQueue
 FEW_PODS: Final = 10
 # Kubernetes allows 256 KiB for all annotations of an object. The rest is left to other clients.
 MAX_ANNOTATION_BYTES: Final = 240 * 1024
-# Many controllers watch Namespaces, so the changes of this period share one write.
+# Many controllers watch Namespaces, so all changes in this interval are batched into one write.
 WRITE_INTERVAL_S: Final = 1.0
 # An empty list stays this long, because network plugins react to each change of a Namespace label.
 KEEP_EMPTY_S: Final = 600.0
@@ -66,8 +66,8 @@ class HoldListController:
         self._cluster, self._clock, self._keys = cluster, clock, keys
         self._records: dict[str, _ListRecord] = {}
         self._namespaces = NamespaceInformer(cluster, clock, self._on_namespace)
-        # A plain pod with a copied label is not held, but costs a Binding as much as a held pod.
-        # The shared pod informer does not keep the labels of plain pods.
+        # A plain pod with a copied label is not held, but slows down Bindings as a held pod does. A
+        # separate informer is needed, because the shared informer drops the labels of plain pods.
         self._pods: Informer[Pod, tuple[str, str]] = Informer(
             *(cluster, PODS, clock),
             keep=lambda pod: (pod.metadata.namespace, format_hold_entry(pod.metadata, keys)),

@@ -67,7 +67,7 @@ class _WaitRecord:
     """The facts about a proxy that neither the pod nor the log shows. The times are monotonic.
 
     Attributes:
-        trusts_gate: Whether no delayed request can remove the gate. The pod was created after this
+        trusts_gate: Whether the gate is safe from a delayed removal. The pod was created after this
             agent became the leader, and this agent has never tried to remove its gate.
         situation: A summary of the pod's placement, deferral, other gates and deletion.
         idle_since_s: The time at which `situation` last changed.

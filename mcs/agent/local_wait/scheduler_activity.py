@@ -1,4 +1,4 @@
-"""Detects an outage of the scheduler while its verdicts keep pods off this cluster's nodes.
+"""Detects a scheduler outage while the scheduler's verdicts keep pods off this cluster's nodes.
 
 Only a scheduler can change a verdict, so these pods would otherwise wait for the whole outage. An
 active scheduler appends to DECISIONS every few seconds. An agent reads only the decisions about its

@@ -29,12 +29,12 @@ PREEMPTION_WAIT_S: Final = 600.0
 Such a delegate may be waiting for preempted pods to terminate.
 """
 KUBELET_WAIT_S: Final = 60.0
-"""The time until a bound delegate is reported if its kubelet has written no status.
+"""How long a kubelet may take to write a delegate's first status before that is reported.
 
 This exceeds the 50 seconds after which Kubernetes marks an unreachable node as not ready.
 """
 CREATION_WAIT_S: Final = 300.0
-"""The time until a delegate is reported if its kubelet shows no progress with the containers."""
+"""How long a kubelet may show no progress with the containers before its delegate is reported."""
 PULL_WAIT_S: Final = 1800.0
 """The time that replaces `CREATION_WAIT_S` during an image pull, which reports no progress."""
 _MAX_DOUBLINGS: Final = 10
@@ -111,7 +111,8 @@ class UnhandledPodTimer:
         """Return the time limit of a delegate's current stage, and the message for exceeding it."""
         node, status = pod.spec.node_name, pod.status
         is_accepted = bool(status.start_time or status.host_ip)
-        # The agent has missed the Events of a delegate that a kubelet accepted before this epoch.
+        # If the kubelet accepted the delegate before this epoch, the agent has missed its Events.
+        # An image pull may be in progress, so use the longer limit.
         first_s = PULL_WAIT_S if is_accepted else CREATION_WAIT_S
         step_s = self._step_limits_s.setdefault(placement, first_s)
         if node and (is_accepted or step_s != first_s):

@@ -27,7 +27,7 @@ from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Placement
 
 OVERDUE_AFTER_S: Final = 10.0
-"""How long a target may go without requesting any manifest while a placement waits for it."""
+"""How long a target with a pending placement may request no manifests before it is overdue."""
 CHECK_INTERVAL_S: Final = 2.0
 
 
@@ -85,7 +85,7 @@ class UnsentManifestTracker:
             self._report(uid)
 
     def can_be_revoked(self, uid: str) -> bool:
-        """Return whether a pod can leave its target without any help from that target."""
+        """Return whether a placement can be ended without a response from its target."""
         return uid in self._unsent and get_features(self._context.cluster_status.schema).failover
 
     def admit_request(self, placement: Placement, *, may_send: bool) -> bool:

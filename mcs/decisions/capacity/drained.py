@@ -107,7 +107,8 @@ class DrainedCapacity:
 def _is_permanent(requests: Resources, reported: bool | None) -> bool:
     if reported is not None:
         return reported
-    # Agents before schema 13 report nothing, so assume that small pods belong to DaemonSets.
+    # Agents before schema 13 do not report which pods are permanent, so assume that small pods
+    # belong to DaemonSets.
     return requests.get(CPU, 0) < _ONE_CPU and not list_accelerators(requests)
 
 

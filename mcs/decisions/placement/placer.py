@@ -117,11 +117,11 @@ class Placer:
         return choice
 
     def list_stages(self, pods: EquivalenceClass) -> Iterable[EquivalenceClass]:
-        """Yield the variants of a class to try. The first ones skip failed and silent clusters."""
+        """Yield a class's variants to try. Early variants skip failed or unresponsive clusters."""
         evaluator, variants = self._evaluator, self._without_silent
         stages = chain.from_iterable(map(evaluator.list_stages, list_search_stages(pods)))
-        # Silent clusters are skipped only after the constraints have built their stages, because
-        # the replicas in those clusters still count for topology rules.
+        # Clusters that have missed heartbeats are skipped only after the constraints have built
+        # their stages, because the replicas in those clusters still count for topology rules.
         silent, postponed = evaluator.silent - {pods.key.source}, []
         for stage in stages:
             if silent:

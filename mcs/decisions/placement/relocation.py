@@ -94,7 +94,8 @@ def relocate_stuck_pods(
         if not destination:
             unmovable.add(key)
             if _only_stays_together(state, proxy) and _is_outdated(state, proxy):
-                # An updated member may fit elsewhere, which is enough to move a group of size 1.
+                # Still try the other members. A member with the new pod template may fit elsewhere,
+                # which is enough to move a group of size 1.
                 done.difference_update(each.uid for each in moving)
             continue
         events = _build_withdrawals(state, moving, destination)

@@ -141,7 +141,7 @@ def _list_eviction_actions(job: BatchJob) -> list[str]:
 
 
 def _count_retries_after(action: str, pod: Metadata, job: BatchJob, job_set: JobSet | None) -> int:
-    """Return the number of pods that are replaced if each eviction triggers the same action."""
+    """Return how many evicted pods are replaced if each triggers this failure policy action."""
     if action == "Ignore":
         return ALWAYS_REPLACED
     if action == "FailJob":

@@ -72,6 +72,6 @@ def _is_always_replaced(pod: Pod) -> bool:
         # KubeRay does not recreate a head that runs the submitter of its RayJob as a sidecar.
         return all(container.name != _RAY_SUBMITTER for container in pod.spec.containers)
     if owner.api_version.startswith("kubeflow.org/"):
-        # A lost worker can fail the launcher of an MPIJob, or a job whose pods never restart.
+        # Losing a worker can fail an MPIJob's launcher, or a job with `restartPolicy: Never`.
         return owner.kind != "MPIJob" and policy != "Never"
     return policy == "Always"

@@ -33,7 +33,7 @@ _KEYWORDS: Final = ("addr", "rdzv")
 
 
 def find_peer_group_name(pod: Pod, spec: Json) -> str:
-    """Return `<kind>/<name>` for the pods that a pod addresses, or "" if it shows no such sign.
+    """Return a group name, `<kind>/<name>`, for a pod and its peers, or "" if none are detected.
 
     Args:
         pod: The pod.
@@ -48,8 +48,8 @@ def find_peer_group_name(pod: Pod, spec: Json) -> str:
     if owner is not None and (owner.api_version, owner.kind) != ("batch/v1", "Job"):
         is_group = _has_peers_in_workload(pod, spec, owner, leader or rendezvous)
         return f"{owner.kind}/{owner.name}" if is_group else ""
-    # One run can consist of several Jobs and bare pods, and several runs can share a subdomain.
-    # The leader's address separates the runs best, so it comes first.
+    # One run can consist of several Jobs and bare pods, and several runs can share a subdomain. The
+    # leader's address identifies a run most reliably, so try it first.
     hostname = str(spec.get("hostname") or "")
     is_named_by_user = owner is None or (hostname and not hostname.startswith(f"{owner.name}-"))
     if hosts and not leader and subdomain and is_named_by_user:
@@ -75,7 +75,8 @@ def has_elastic_size(spec: Json) -> bool:
 
 def names_other_replicas(spec: Json, stateful_set: str, subdomain: str) -> bool:
     """Return whether a pod spec contains a DNS name from the Service of its StatefulSet."""
-    # The Service's own name counts only if it is too specific to be the name of a program.
+    # A bare Service name such as `etcd` could also be the name of a program. Accept only a more
+    # specific name, such as `etcd-headless`.
     is_specific = subdomain.startswith(f"{stateful_set}-")
     for word in _SEPARATORS.split(_join_settings(spec)) if subdomain else ():
         # A range of replicas, such as `db-{0...3}`, counts as one label of the name.

@@ -24,14 +24,14 @@ from mcs.kubernetes.objects.dependencies import (
 from mcs.names import SCHEDULER_NAME
 
 MISSING_OBJECT_S: Final = 30.0
-"""How long a pod waits for an object that its source lacks, before the source may try the pod.
+"""How long a pod waits for a missing object before its source may schedule the pod anyway.
 
 A pod whose object appears within this time can still run in any cluster. Some objects appear only
 after the pod has a node, such as the Secrets of the Secrets Store CSI driver.
 """
 
 DISPENSABLE_KINDS: Final = frozenset({SERVICE_ACCOUNT, PRIORITY_CLASS, STORAGE_CLASS})
-"""The kinds of objects without which an admitted pod may still start in its source."""
+"""The kinds of objects whose absence need not keep an admitted pod from starting in its source."""
 
 
 def can_run_without_delegate(pod: Pod, user_spec: Json, labels: Mapping[str, str]) -> bool:
@@ -47,7 +47,7 @@ def may_wait_in_source(source: str, pinned_to: str, group: Group | None) -> bool
 
 
 def can_be_bound_without(missing: Iterable[Dependency]) -> bool:
-    """Return whether kube-scheduler ignores the absence of these objects."""
+    """Return whether kube-scheduler binds a pod even if these objects are missing."""
     return all(each.kind in {CONFIG_MAP, SECRET} for each in missing)
 
 
@@ -60,6 +60,7 @@ def can_become_overdue(proxy: ProxyObserved) -> bool:
     if group is None or not proxy.may_stay:
         return False
     if proxy.missing:
-        # If a member could get no node, the members that are placed with it would run alone.
+        # If a missing object keeps this pod from being bound, the rest of its gang or inferred
+        # group would start without it.
         return can_be_bound_without(proxy.missing) or not (group.inferred or group.size > 1)
     return not group.inferred and any(each.kind in DISPENSABLE_KINDS for each in proxy.dependencies)

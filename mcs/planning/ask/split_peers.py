@@ -1,4 +1,4 @@
-"""The note that a dry run has put pods that address each other in different clusters."""
+"""Adds a note to a dry run if pods that connect to each other would run in different clusters."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def note_split_peers(templates: Sequence[NewPods]) -> None:
 
 
 def _list_peer_starts(new: NewPods) -> Iterator[tuple[str, str]]:
-    """Yield the name of the peers and the cluster for each pod that has peers and would start.
+    """Yield the peer group's name and the cluster of each pod that has peers and would start.
 
     Unlike the pod's group, the name does not depend on annotations or on election.
     """

@@ -87,7 +87,8 @@ def _summarize_reservation(
     # `start_by_s` can be in the past, for example if a pod that mcs does not place has taken the
     # capacity.
     has_known_start = event.start_by_s > get_log_time_unix_s(state)
-    # The deadlines can be those of the holder's own group, which may also leave the cluster first.
+    # For a recovering group, the start time is unreliable. It may be based on the deadlines of the
+    # group's own pods, and the group may move to another cluster before then.
     if holder is not None and holder.group_key in state.groups.recovering:
         has_known_start = False
     nodes = []

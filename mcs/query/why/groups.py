@@ -34,7 +34,7 @@ class GroupDiagnosis:
         self._name = proxy.group.name if proxy.group else ""
 
     def explain_restart(self) -> Obstacle | None:
-        """Explain a group that restarts or moves, or that needs a person in order to do so."""
+        """Explain a group's restart or move, whether it is in progress or needs manual action."""
         group, proxy = self._group, self._proxy
         if group.record is None or not (recovery := group.record.recovery).target:
             return None
@@ -42,7 +42,8 @@ class GroupDiagnosis:
             old = [e for e in group.active if e.is_immovable and e.target != recovery.target]
         else:
             old = [each for each in group.leaving if each.is_due_for_eviction]
-        # The decision omits the names of a large group, and its names can be a minute old.
+        # The recorded decision omits the pod and Job names of a large group, and can be a minute
+        # old, so compute the names again.
         recovery = msgspec.structs.replace(recovery, restart=plan_manual_restart(group, old))
         remedies = list_remedies(recovery, proxy.namespace, proxy.name) if old else []
         summary = f"Its group {self._name} {format_progress(recovery)}."
@@ -60,7 +61,7 @@ class GroupDiagnosis:
         )
 
     def explain_wait(self) -> Obstacle | None:
-        """Explain a wait that concerns the whole group, and that free capacity alone cannot end."""
+        """Explain why the whole group waits, if more free capacity would not be enough."""
         state, proxy = self._state, self._proxy
         if proxy.group is None or not can_evaluate(state, proxy.uid):
             return None
@@ -74,7 +75,7 @@ class GroupDiagnosis:
         return None if outcome.waiting_for is None else self._explain_incomplete_gang()
 
     def add_next_step(self, obstacle: Obstacle) -> Obstacle:
-        """Add to a member's own obstacle what happens to its group, if that runs only in part."""
+        """Extend a member's obstacle with the next recovery step of its partly running group."""
         step = self.explain_restart() or self._explain_partial_run()
         if step is None:
             return obstacle

@@ -110,7 +110,7 @@ class MemoryCluster:
         self._store.compact()
 
     def set_policy_cache(self, read: Callable[[Json], Json]) -> None:
-        """Make the hold policies see the version that `read` returns for a pod or a Namespace."""
+        """Make the hold policies get pods and Namespaces from `read`, which simulates a cache."""
         self._registry.read_cached = read
 
     def dump(self) -> list[bytes]:
