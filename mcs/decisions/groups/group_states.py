@@ -43,9 +43,9 @@ TRANSITIONS: Final = {
     (BLOCKED, RUNNING): "A person runs the named command, or the member finds room.",
     (BLOCKED, DEGRADED): "The obstacle or the other cluster has changed.",
     (RESTARTING, RUNNING): "The replacements are placed, or --grow-within has passed.",
-    (RESTARTING, RESTARTING): "Evictions are denied for --restart-after, or succeed again.",
+    (RESTARTING, RESTARTING): "Evictions stay denied past their time limit, or succeed again.",
     (MOVING, RUNNING): "No member is left in the old cluster.",
-    (MOVING, MOVING): "Evictions are denied for --restart-after, or succeed again.",
+    (MOVING, MOVING): "Evictions stay denied past their time limit, or succeed again.",
     (MOVING, DEGRADED): "A new member cannot start within --restart-after.",
 }
 """The `GroupChanged` decisions, and the event or time limit for each.
