@@ -313,6 +313,8 @@ async def test_a_pod_without_a_gate_is_held_behind_a_reservation_until_the_sched
     await case.start_small_pods(LOCAL, 2)
     async with run_scheduler_with(case.federation, MCS_RESERVE_AFTER="0"):
         await case.create(REMOTE, "large", gpus=2)
+        # Pods that are created in the same second are queued in the order of their random UIDs.
+        await case.wait(REMOTE, "large", lambda item: not item["spec"].get("schedulingGates"))
         await case.create(LOCAL, "late")
         await case.wait(LOCAL, "late", lambda item: not item["spec"].get("schedulingGates"))
 
