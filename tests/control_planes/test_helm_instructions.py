@@ -108,7 +108,13 @@ async def test_helm_sets_changes_and_removes_the_policy_labels_and_pools():
         installed = ("cheapest", 3600, {"price": "1", "spot": "true"}, {("prod-a", "a100"): 8})
         await eventually(read_settings, accept=installed.__eq__, timeout_s=90)
 
+        # The upgrade must not switch mcs on again.
+        await run(clusters, "mcs cluster off prod-a")
         await run(clusters, f"{helm.format('upgrade')} {changes}")
+        for name in ("namespace/mcs-system", "mutatingwebhookconfiguration/mcs-elected-pods"):
+            stored = await run(clusters, f"kubectl --context prod-a get {name} -o yaml")
+            assert "switched-off" in stored
+        await run(clusters, "mcs cluster on prod-a")
         upgraded = ("auto", 3600, {"country": "de", "price": "1"}, {("prod-a", "t4"): 2})
         await eventually(read_settings, accept=upgraded.__eq__, timeout_s=90)
         # No node has this label, so the pod can run only because its cluster has the label.
