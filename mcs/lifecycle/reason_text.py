@@ -169,7 +169,7 @@ def format_deferral(event: PodDeferred, pod: str = "") -> str:
         reasons += f". If no more pods appear, run `{format_why_command(event.namespace, pod)}`"
     if event.recovery is None:
         if any(map(_is_caused_by_group, event.reasons.values())):
-            reasons += f". For the next step, run `{format_why_command(event.namespace, pod)}`"
+            return f"for advice, run `{format_why_command(event.namespace, pod)}`; {reasons}"
         return reasons
     progress = f"its group {format_recovery(event.recovery, event.namespace, pod)}"
     return progress if event.recovery.target else f"{progress}; {reasons}"
