@@ -45,6 +45,7 @@ class SchemaFeatures(NamedTuple):
         group_recovery: A group that runs only in part restarts in a cluster where it fits.
         patient_evictions: Evictions do not count as denied while their group makes progress.
         inferred_rollouts: Outdated members do not keep an inferred group from starting.
+        revoked_reservations: The revocation of a placement ends its pod's earlier reservation.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -74,6 +75,7 @@ class SchemaFeatures(NamedTuple):
     group_recovery: Annotated[bool, 13]
     patient_evictions: Annotated[bool, 14]
     inferred_rollouts: Annotated[bool, 14]
+    revoked_reservations: Annotated[bool, 14]
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

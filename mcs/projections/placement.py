@@ -152,6 +152,11 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         return self.phase is Phase.SUCCEEDED or self.end is End.SUCCEEDED
 
     @property
+    def is_due_for_revocation(self) -> bool:
+        """Whether the source has confirmed that the target will never get the pod's manifest."""
+        return self.live and self.seen is None and self.unsent is not None and self.unsent.is_final
+
+    @property
     def is_due_for_eviction(self) -> bool:
         """Whether the source must evict the pod, because its group runs only in part."""
         if self.gang_failure is None or not self.gang_failure.evicts:

@@ -42,6 +42,10 @@ def find_release_cause(state: State, uid: str) -> ReleaseCause | None:
         return ReleaseCause.NOT_WAITING
     if holder.is_awaiting_placement:
         return None
+    placement = state.ledger.get_live_placement(uid)
+    if placement and placement.is_due_for_revocation and state.features.revoked_reservations:
+        # The pod waits again after this cycle, but another pod may have reserved the nodes since.
+        return ReleaseCause.UNAVAILABLE
     if list_booked_nodes(state, holder):
         return None
     has_started = holder.phase is PLACED or holder.local_node or (holder.ended and holder.attempts)

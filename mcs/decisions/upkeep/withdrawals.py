@@ -97,7 +97,7 @@ def _decide_placement_end(state: State, placement: Placement) -> Decision | None
     if placement.needs_proxy_release:
         return build_release(placement, placement, TerminationCause.CLUSTER_REMOVED)
     unsent = placement.unsent if placement.live and placement.seen is None else None
-    if unsent is not None and unsent.is_final:
+    if placement.is_due_for_revocation:
         withdrawal = build_withdrawal(placement, TerminationCause.CANNOT_START)
         return msgspec.structs.replace(withdrawal, is_revoked=True)
     proxy = state.backlog.proxies.get(placement.uid)
