@@ -149,7 +149,7 @@ async def _wait_until_settled(world: World, users: Users) -> None:
         Violation: The federation did not settle within `RECOVERY_TIMEOUT_S` seconds (I2).
     """
     end_s = world.clock.monotonic() + RECOVERY_TIMEOUT_S
-    quiet_s = 0.0
+    quiet_s, was_settled = 0.0, False
     while quiet_s < world.plan.timings.quiet_s:
         await asyncio.sleep(POLL_INTERVAL_S)
         unsettled = world.list_missing_leaders() + _list_unsettled_pods(world)
@@ -158,7 +158,10 @@ async def _wait_until_settled(world: World, users: Users) -> None:
         # A forged resync never completes, so the pods of a Job may wait forever after one.
         if users.jobs and not world.checkers.list_clusters_with_forged_resync():
             unsettled += sorted(users.jobs)
-        quiet_s = 0.0 if unsettled else quiet_s + POLL_INTERVAL_S
+        # The last work may have ended just before this check, so an interval is quiet only if
+        # nothing was pending at its start either (seed 60000283).
+        quiet_s = quiet_s + POLL_INTERVAL_S if was_settled and not unsettled else 0.0
+        was_settled = not unsettled
         if world.clock.monotonic() > end_s:
             pending = ", ".join(unsettled)
             text = f"recovery timed out after {RECOVERY_TIMEOUT_S:g} s, waiting for {pending}"
