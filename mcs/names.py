@@ -59,6 +59,8 @@ TARGET_LABELS: Final = "to.multicluster-scheduler/"
 
 See `mcs.kubernetes.consent`.
 """
+STORAGE_LABELS: Final = "volumes.multicluster-scheduler/"
+"""The prefix of the Namespace labels with which a source lets a target store its new claims."""
 RELAY_APP: Final = "mcs-relay"
 """The name of the relay's Deployment, Service and ServiceAccount."""
 STAND_IN_PORT: Final = 10200
@@ -345,6 +347,26 @@ class Keys(msgspec.Struct, frozen=True):
     def stand_in_route_annotation(self) -> str:
         """The annotation of a stand-in pod that describes, as JSON, the remote pod behind it."""
         return self.key("stand-in-route")
+
+    @property
+    def volume_cluster_label(self) -> str:
+        """The label of a held or remote claim, and of its placeholder, that names the target."""
+        return self.key("volume-cluster")
+
+    @property
+    def claim_hold(self) -> str:
+        """The key of a held claim's finalizer, and of its label with the guest claim's UID."""
+        return self.key("claim-hold")
+
+    @property
+    def abandoned_guest_annotation(self) -> str:
+        """The claim annotation with the UID of the last guest claim that no pod has used."""
+        return self.key("abandoned-guest")
+
+    @property
+    def guest_state_label(self) -> str:
+        """The label that marks a guest claim, and holds its `GuestState`."""
+        return self.key("guest")
 
     def is_mcs_key(self, key: str) -> bool:
         """Return whether an annotation or label key belongs to mcs."""

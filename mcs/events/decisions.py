@@ -286,6 +286,7 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
         uses_source_identity: Whether the delegate gets tokens of its ServiceAccount in the source.
         prefers_node: Whether the target's kube-scheduler should prefer `node` to other nodes.
         avoids: The target's nodes that are reserved for other pods, and that this pod must not use.
+        claims: The names of the pod's claims for which the delegate mounts a guest claim.
     """
 
     digest: str
@@ -298,6 +299,7 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
     uses_source_identity: bool = False
     prefers_node: bool = False
     avoids: tuple[str, ...] = ()
+    claims: tuple[str, ...] = ()
 
     @property
     def in_place(self) -> bool:

@@ -49,6 +49,8 @@ class ReportedSourceRule(EventPart, frozen=True, kw_only=True):
         limits: The most resources that all pods of the source may request together.
         node_pools: The only node pools that may scale up for the source, or None for any.
         problem: The reason why the rule is invalid. The source may then run no pods.
+        storage_classes: The StorageClasses in which the target stores new claims of the source.
+        storage_limit: The most bytes that all those claims may request, or None for no limit.
     """
 
     patterns: Patterns = ()
@@ -57,6 +59,8 @@ class ReportedSourceRule(EventPart, frozen=True, kw_only=True):
     limits: dict[str, Count] = {}
     node_pools: tuple[str, ...] | None = None
     problem: str = ""
+    storage_classes: tuple[str, ...] = ()
+    storage_limit: Count | None = None
 
     def matches(self, namespace: str) -> bool:
         """Return whether the name of a namespace matches one of the patterns."""

@@ -360,6 +360,7 @@ def _restate(placement: Placement, event: PlacementRestated) -> None:
 def _copy_source_access(placement: Placement, event: PodPlaced | PlacementRestated) -> None:
     placement.uses_source_services = event.uses_source_services
     placement.uses_source_identity = event.uses_source_identity
+    placement.claims = event.claims
 
 
 def _observe(placement: Placement, event: DelegateObserved, now_ms: int) -> None:

@@ -91,6 +91,7 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         unsent: The source's statement that the target lacks the manifest. Only schedulers know it.
         is_revoked: Whether the placement has ended because the target never got the manifest. The
             stage stays `DECIDED` until the target confirms that it has given up.
+        claims: The names of the pod's claims for which the delegate mounts a guest claim.
     """
 
     id: str
@@ -125,6 +126,7 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
     avoids: tuple[str, ...] = ()
     unsent: UnsentManifest | None = None
     is_revoked: bool = False
+    claims: tuple[str, ...] = ()
 
     @property
     def runs_locally(self) -> bool:

@@ -1,0 +1,1 @@
+"""Parsing and building of claims, placeholders and guest claims."""
