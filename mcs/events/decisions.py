@@ -41,6 +41,14 @@ class Exclusion(StrEnum):
         TARGET_NOT_ALLOWED: The pod's namespace names its targets, and this cluster is not among
             them. The detail is the command that adds the cluster.
         NO_RELAY: The pod would use its source's Services or identity, but the cluster has no relay.
+        VOLUME_ELSEWHERE: A claim of the pod belongs to another cluster. The detail names each claim
+            that has followed a pod, and its cluster.
+        VOLUME_UNAVAILABLE: No pod can mount a claim now. The detail names the claim and the cause.
+        STORAGE_NOT_ALLOWED: The pod's namespace does not let the cluster store a new claim. The
+            detail is the command that allows it.
+        STORAGE_NOT_OFFERED: The cluster offers the source no StorageClass for a new claim. The
+            detail names the claim and the class.
+        STORAGE_LIMIT: The new claims, which the detail names, exceed the source's storage limit.
     """
 
     PINNED_ELSEWHERE = "pinned-elsewhere"
@@ -72,6 +80,11 @@ class Exclusion(StrEnum):
     REMOTE_REPLICA = "conflict-with-remote-replica"
     TARGET_NOT_ALLOWED = "target-not-allowed"
     NO_RELAY = "no-relay"
+    VOLUME_ELSEWHERE = "volume-in-another-cluster"
+    VOLUME_UNAVAILABLE = "volume-unavailable"
+    STORAGE_NOT_ALLOWED = "storage-not-allowed"
+    STORAGE_NOT_OFFERED = "storage-not-offered"
+    STORAGE_LIMIT = "over-storage-limit"
 
 
 class TerminationCause(StrEnum):
@@ -116,8 +129,8 @@ class Excluded(
         reason: The filter that excludes the cluster.
         detail: Text that depends on the reason (see `Exclusion`). `mcs verify` recomputes it byte
             for byte, so its wording must not change.
-        is_firm: For `GROUP_ELSEWHERE`, whether the pod must stay out of its source for as long as
-            this verdict holds. Otherwise, the agent lets the pod start there after a time limit.
+        is_firm: Whether the pod must stay out of its source for as long as this verdict holds.
+            Otherwise, the agent lets the pod start there after a time limit.
     """
 
     reason: Exclusion
@@ -545,6 +558,7 @@ class PlacementRestated(PlacementDecision, tag="placement.restated", frozen=True
     preferred_node: str = ""
     avoids: tuple[str, ...] = ()
     is_revoked: bool = False
+    claims: tuple[str, ...] = ()
 
 
 class CompactionCompleted(Event, tag="compaction.completed", frozen=True, kw_only=True):

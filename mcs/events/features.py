@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Annotated, Final, NamedTuple, get_type_hints
 
-SCHEMAS_WITH_NEW_STATE: Final = (4, 5, 7, 8, 9, 12, 13, 14)
+SCHEMAS_WITH_NEW_STATE: Final = (4, 5, 7, 8, 9, 12, 13, 14, 15)
 """The schema versions whose events produce a state that an older scheduler cannot compute."""
 
 
@@ -46,6 +46,7 @@ class SchemaFeatures(NamedTuple):
         patient_evictions: Evictions do not count as denied while their group makes progress.
         inferred_rollouts: Outdated members do not keep an inferred group from starting.
         revoked_reservations: The revocation of a placement ends its pod's earlier reservation.
+        volumes: A new claim follows its first pod, and a pod runs where its volumes are.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -76,6 +77,7 @@ class SchemaFeatures(NamedTuple):
     patient_evictions: Annotated[bool, 14]
     inferred_rollouts: Annotated[bool, 14]
     revoked_reservations: Annotated[bool, 14]
+    volumes: Annotated[bool, 15]
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

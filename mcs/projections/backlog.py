@@ -10,6 +10,7 @@ from mcs.events.constraints import Constraints
 from mcs.events.decisions import GroupVerdict, NodesReleased
 from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.objects.dependencies import select_dependencies_required_in_target
+from mcs.projections.claim_indexes import ClaimUsers
 from mcs.projections.class_reasons import ClassReasons
 from mcs.projections.digest import TableDigest
 from mcs.projections.equivalence import VerdictsByCluster, WaitingReasons
@@ -57,6 +58,7 @@ class ProxyTable:
         queue: The proxies that wait for a placement.
         class_reasons: The current reasons why the pods of each equivalence class wait.
         replicas: The proxies that topology rules relate to each other.
+        claim_users: The placed pods that mount each PersistentVolumeClaim.
         leaving: The UIDs of proxies for which a withdrawal or a release may be due.
         changed: The UIDs of proxies that changed after their delegate was placed or last updated.
         bound_locally: The UIDs of proxies that their source's own scheduler has bound to a node,
@@ -70,6 +72,7 @@ class ProxyTable:
         self.queue = SchedulingQueue(self.proxies)
         self.class_reasons = ClassReasons()
         self.replicas = ReplicaIndex()
+        self.claim_users = ClaimUsers()
         self.leaving: dict[str, None] = {}
         self.changed: dict[str, None] = {}
         self.bound_locally: dict[str, None] = {}
@@ -150,6 +153,7 @@ class ProxyTable:
         if event.ended:
             proxy.phase = ENDED
         self.proxies[event.uid] = proxy
+        self.claim_users.observe(proxy)
         if event.user:
             self.users[event.uid] = event.user
         if event.workload:
@@ -330,6 +334,8 @@ class ProxyTable:
         live = self._ledger.get_live_placement(uid)
         proxy = self.proxies.get(uid)
         if proxy is not None:
+            if uid in self.claim_users.keys:
+                self.claim_users.update(proxy, live)
             phase = ENDED if proxy.phase is ENDED else PLACED if live is not None else WAITING
             # Any change to the placement of a replica can affect the replicas that wait.
             is_replica = bool(proxy.constraints.topology)
@@ -386,6 +392,7 @@ class ProxyTable:
             self.class_reasons.record(class_id, reasons)
         for proxy in dump.proxies:
             self.proxies[proxy.uid] = proxy
+            self.claim_users.observe(proxy)
             self.refresh_phase_and_indexes(proxy.uid)
 
     def digest(self) -> str:

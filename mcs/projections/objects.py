@@ -15,9 +15,11 @@ from mcs.events.object_values import (
     parse_priority_class,
 )
 from mcs.events.observations import ObjectGone, ObjectObserved
+from mcs.events.volumes import GUEST_CLAIM
 from mcs.kubernetes.objects.dependencies import CONSENT, PRIORITY_CLASS
 from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.changes import ChangeCounters
+from mcs.projections.claim_indexes import GuestTotals
 from mcs.projections.digest import TableDigest
 
 NAMESPACE: Final = "Namespace"
@@ -59,13 +61,14 @@ class ReferencedObjects:
     """The objects that delegates can refer to, by cluster and namespace.
 
     `version` increases whenever an object is added, changed or removed. `changes` counts the same
-    changes for each namespace.
+    changes for each namespace. A reported claim has a namespace of its own (see `events.volumes`).
     """
 
     def __init__(self) -> None:
         self.clusters: dict[str, dict[str, NamespaceObjects]] = {}
         self.version = 0
         self.changes = ChangeCounters()
+        self.guests = GuestTotals()
         self._digest: TableDigest[tuple[str, str]] = TableDigest()
 
     def get(
@@ -134,7 +137,7 @@ class ReferencedObjects:
             self.changes.increment(event.namespace)
             self.version += 1
         scope.objects[key] = ReferencedObjectState(event.value, resync_sequence)
-        self._digest.mark_changed((cluster, event.namespace))
+        self._update_indexes(cluster, event.namespace)
 
     def drop(self, cluster: str, event: ObjectGone) -> None:
         """Remove an object. Removing a Namespace also removes all objects in it."""
@@ -159,7 +162,7 @@ class ReferencedObjects:
         """Remove all objects of a cluster."""
         for namespace in self.clusters.pop(cluster, {}):
             self.changes.increment(namespace)
-            self._digest.mark_changed((cluster, namespace))
+            self._update_indexes(cluster, namespace)
         self.version += 1
 
     def dump(self) -> ObjectsDump:
@@ -171,18 +174,23 @@ class ReferencedObjects:
         self.clusters, self.version = dump.clusters, dump.version
         for cluster, scopes in dump.clusters.items():
             for namespace in scopes:
-                self._digest.mark_changed((cluster, namespace))
+                self._update_indexes(cluster, namespace)
 
     def digest(self) -> str:
         """Return the digest of all objects."""
         return self._digest.compute(lambda key: self.clusters.get(key[0], {}).get(key[1]))
+
+    def _update_indexes(self, cluster: str, namespace: str) -> None:
+        self._digest.mark_changed((cluster, namespace))
+        if claim := namespace.partition("/")[2]:
+            self.guests.update(cluster, namespace, self.get(cluster, GUEST_CLAIM, claim, namespace))
 
     def _record_removal(self, cluster: str, namespace: str) -> None:
         """Record that objects were removed from a namespace, and drop the namespace if empty."""
         if not self.clusters[cluster][namespace].objects:
             del self.clusters[cluster][namespace]
         self.changes.increment(namespace)
-        self._digest.mark_changed((cluster, namespace))
+        self._update_indexes(cluster, namespace)
         self.version += 1
 
 

@@ -142,4 +142,5 @@ def _restate(placement: Placement) -> PlacementRestated:
         preferred_node=placement.preferred_node,
         avoids=placement.avoids,
         is_revoked=placement.is_revoked,
+        claims=placement.claims,
     )
