@@ -368,6 +368,11 @@ class Keys(msgspec.Struct, frozen=True):
         """The label that marks a guest claim, and holds its `GuestState`."""
         return self.key("guest")
 
+    @property
+    def guest_users_annotation(self) -> str:
+        """The annotation that lists the placements that may be the first to use a guest claim."""
+        return self.key("mounted-by")
+
     def is_mcs_key(self, key: str) -> bool:
         """Return whether an annotation or label key belongs to mcs."""
         return key.startswith(self.domain + "/")

@@ -671,10 +671,12 @@ class Cluster(Protocol):
         namespace: str = "",
         subresource: str = "",
         type: Patch = Patch.MERGE,
+        dry_run: bool = False,
     ) -> T:
         """Patch an object or its `subresource`, and return the result.
 
         To set a precondition, include `metadata.uid` or `metadata.resourceVersion` in the patch.
+        With `dry_run`, the request goes through admission, but nothing is stored.
 
         Raises:
             Conflict: A precondition failed.

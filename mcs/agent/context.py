@@ -11,6 +11,7 @@ from mcs.agent.leader_election import LeaderElector
 from mcs.agent.observer.namespace_preferences import NamespacePreferences
 from mcs.agent.observer.observer import ClusterObserver
 from mcs.agent.observer.publisher import ObservationPublisher
+from mcs.agent.observer.storage import StorageReporter
 from mcs.agent.off_switch import OffSwitch
 from mcs.agent.sealed.exchanges import AgentExchanges
 from mcs.agent.sealed.requests import SealedRequests
@@ -24,16 +25,17 @@ from mcs.runtime.informers.nodes import NodeInformer
 from mcs.runtime.informers.objects import ReferencedObjectInformer
 from mcs.runtime.informers.pods import PodInformer
 from mcs.runtime.informers.shared_watches import WatchSharingClient
+from mcs.runtime.informers.storage import StorageInformer
 from mcs.settings import SOURCE, TARGET, AgentSettings
 
 
 class AgentContext:
     """The objects that controllers share during one epoch. None of them outlives the epoch.
 
-    Controllers do not start the shared informers and log readers. The observer runs `pods`, `nodes`
-    and `objects`. The agent runs `recorder`, `namespaces`, `cluster_status` and `placements`. To
-    miss no event, a controller must subscribe before its first `await`. It must then wait for
-    `synced` or `caught_up` before it acts on their content.
+    Controllers do not start the shared informers and log readers. The observer runs `pods`,
+    `nodes`, `objects` and `storage`. The agent runs `recorder`, `namespaces`, `cluster_status` and
+    `placements`. To miss no event, a controller must subscribe before its first `await`. It must
+    then wait for `synced` or `caught_up` before it acts on their content.
 
     Attributes:
         name: The name of this cluster.
@@ -89,6 +91,7 @@ class AgentContext:
         is_target = TARGET in settings.roles
         self.placements = PlacementLedger.for_target(log, self.name) if is_target else None
         self.objects = ReferencedObjectInformer(self.cluster, clock, self.keys)
+        self.storage = StorageInformer(self.name, self.cluster, clock, self.keys)
         self.observer = ClusterObserver(
             publisher,
             clock,
@@ -101,6 +104,9 @@ class AgentContext:
             relay=settings.relay,
             placements=self.placements,
             objects=self.objects if is_target else None,
+            storage=StorageReporter(
+                publisher, self.storage, self.namespaces, self.keys, settings.roles
+            ),
             pools=settings.pools,
             labels=settings.all_labels,
             preferences=NamespacePreferences(self.namespaces, self.recorder, self.keys),

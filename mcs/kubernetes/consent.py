@@ -6,6 +6,8 @@ target. The value depends on the kind of the object:
     Service, ServiceAccount   enabled    opens this object
     Namespace                 services   opens the Services of the namespace
     Namespace                 all        opens its Services and its ServiceAccounts
+
+Storing data needs a separate Namespace label, `volumes.multicluster-scheduler/<target>=enabled`.
 """
 
 from __future__ import annotations
@@ -13,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Final
 
-from mcs.names import ALL_SOURCES, NAMESPACE_ENABLED, TARGET_LABELS
+from mcs.names import ALL_SOURCES, NAMESPACE_ENABLED, STORAGE_LABELS, TARGET_LABELS
 
 ALL_TARGETS: Final = ALL_SOURCES
 OPEN_SERVICES: Final = "services"
@@ -37,14 +39,21 @@ def list_targets_of_accounts(namespace_labels: Labels) -> frozenset[str]:
     return _list_targets(namespace_labels, (OPEN_ALL,))
 
 
+def list_targets_of_storage(namespace_labels: Labels) -> frozenset[str]:
+    """Return the targets that may store the new claims of a namespace."""
+    return _list_targets(namespace_labels, (NAMESPACE_ENABLED,), STORAGE_LABELS)
+
+
 def includes_target(targets: Collection[str], target: str) -> bool:
     """Return whether a list of targets names `target` or contains the wildcard."""
     return target in targets or ALL_TARGETS in targets
 
 
-def _list_targets(labels: Labels, values: Collection[str]) -> frozenset[str]:
+def _list_targets(
+    labels: Labels, values: Collection[str], prefix: str = TARGET_LABELS
+) -> frozenset[str]:
     return frozenset(
-        key.removeprefix(TARGET_LABELS)
+        key.removeprefix(prefix)
         for key, value in (labels or {}).items()
-        if key.startswith(TARGET_LABELS) and value in values
+        if key.startswith(prefix) and value in values
     )

@@ -134,11 +134,14 @@ class KubernetesCluster(ApiServerTransport):
         namespace: str = "",
         subresource: str = "",
         type: Patch = Patch.MERGE,
+        dry_run: bool = False,
     ) -> T:
         """Patch an object or one of its subresources, and return the result."""
         path = _build_path(kind, namespace, name, subresource) + (
             _APPLY_QUERY if type is Patch.APPLY else ""
         )
+        if dry_run:
+            path += "&dryRun=All" if type is Patch.APPLY else "?dryRun=All"
         where = self._describe_request("patch", kind, namespace, name, subresource)
         data = await self.send(
             "PATCH", path, where, _encode(patch), type.value, repeatable=_is_conditional(patch)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, NamedTuple
 
 from mcs.errors import Forbidden, NotFound
@@ -53,7 +53,13 @@ class MissingObjectTracker:
 
     `notify` is called with the uid of a proxy whenever its result from `get_missing` may have
     changed.
+
+    Attributes:
+        wait_for_claim: Returns once a claim has been reported. If its pod were reported first, the
+            scheduler would assume that the claim is local.
     """
+
+    wait_for_claim: Callable[[Object], Awaitable[None]] | None = None
 
     def __init__(self, cluster: Cluster, clock: Clock, notify: Callable[[str], None]) -> None:
         self._cluster = cluster
@@ -171,6 +177,8 @@ class MissingObjectTracker:
             if key not in self._found:
                 _logger.warning("no permission to read %s, assuming that it exists: %s", key, error)
             return Object()
+        if kind is CLAIMS and self.wait_for_claim is not None:
+            await self.wait_for_claim(found)
         # Keep the content only of ResourceClaimTemplates, which determine device requests. For
         # other kinds, it is enough to know that the object exists.
         return found if kind is CLAIM_TEMPLATES else Object()

@@ -26,6 +26,7 @@ from mcs.agent.observer.proxies import ProxyReporter
 from mcs.agent.observer.publisher import ObservationPublisher
 from mcs.agent.observer.quotas import FreedQuotaPoller
 from mcs.agent.observer.scale_ups import ScaleUpTracker
+from mcs.agent.observer.storage import StorageReporter
 from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.events import SCHEMA, subjects
 from mcs.events.node_pools import NodePoolObserved
@@ -81,6 +82,7 @@ class ClusterObserver:
         relay: bool = False,
         placements: PlacementLedger | None = None,
         objects: ReferencedObjectInformer | None = None,
+        storage: StorageReporter | None = None,
         pools: Iterable[NodePoolObserved] = (),
         labels: Mapping[str, str] | None = None,
         preferences: NamespacePreferences | None = None,
@@ -92,7 +94,7 @@ class ClusterObserver:
         self.capacity = CapacityReporter(publisher, self.usage, clock, pools, labels or {})
         self.objects = ReferencedObjectReporter(publisher, objects) if objects is not None else None
         self._scale_ups = ScaleUpTracker(cluster, clock, pods, self._on_autoscaler_answer)
-        self._placements = placements
+        self._placements, self._storage = placements, storage
         self.proxies = None
         self._consent = ConsentReporter(publisher, cluster, clock) if source and relay else None
         if source:
@@ -115,8 +117,7 @@ class ClusterObserver:
         if placements is not None and self.objects is not None:
             self._quotas = FreedQuotaPoller(cluster, clock, placements, self.objects.on_quota_freed)
         self._preferences = preferences
-        self._publisher = publisher
-        self._clock = clock
+        self._publisher, self._clock = publisher, clock
         self._nodes, self._pods = nodes, pods
         self._objects = objects
         self._devices = DeviceInformer(cluster, clock, nodes, pods)
@@ -192,6 +193,8 @@ class ClusterObserver:
                 tasks.create_task(self.proxies.missing.run())
                 tasks.create_task(self.proxies.overdue.run())
                 tasks.create_task(self.proxies.owners.run())
+            if self._storage is not None:
+                tasks.create_task(self._storage.informer.run())
             tasks.create_task(self._scale_ups.run())
             tasks.create_task(self._devices.run())
             # List the DRA devices before the nodes. A node that is published without its devices
@@ -206,7 +209,7 @@ class ClusterObserver:
             # Read the autoscalers' Events before reporting pods. Otherwise, the scheduler could
             # move a pod for which a machine is already booting.
             await self._scale_ups.synced.wait()
-            await self._start_consent_reporter(tasks)
+            await self._publish_consent_and_claims(tasks)
             tasks.create_task(self._pods.run())
             await self._pods.synced.wait()
             if self._objects is not None:
@@ -232,9 +235,14 @@ class ClusterObserver:
             proxies.defaults = preferences.get_defaults
         if self._consent is not None:
             proxies.wait_for_consent(self._consent)
+        if self._storage is not None:
+            proxies.missing.wait_for_claim = self._storage.informer.wait_for_claim
 
-    async def _start_consent_reporter(self, tasks: asyncio.TaskGroup) -> None:
-        """Publish the source's consent, which the scheduler must know before it sees a proxy."""
+    async def _publish_consent_and_claims(self, tasks: asyncio.TaskGroup) -> None:
+        """Publish the objects that the scheduler must know before it sees a proxy."""
+        if self._storage is not None:
+            await self._storage.informer.synced.wait()
+            self._storage.publish_all()
         if self._consent is not None:
             tasks.create_task(self._consent.run())
             await self._consent.wait_until_synced()
@@ -255,8 +263,9 @@ class ClusterObserver:
                 self.capacity.on_node(node, node)
             for used in self._pods.others.values():
                 self.capacity.on_unmanaged_pod(used, used)
-            if self._consent is not None:
-                self._consent.publish_all()
+            for reporter in (self._consent, self._storage):
+                if reporter is not None:
+                    reporter.publish_all()
         elif channel == subjects.PROXY and self.proxies is not None:
             for _, virtual in sorted(self._nodes.virtual.items()):
                 self.proxies.on_node(virtual, virtual)

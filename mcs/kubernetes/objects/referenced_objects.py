@@ -31,7 +31,6 @@ from mcs.kubernetes.kinds import (
     ROLES,
     RUNTIME_CLASSES,
     SERVICE_ACCOUNTS,
-    STORAGE_CLASSES,
     Kind,
     Object,
     PriorityClass,
@@ -41,24 +40,25 @@ from mcs.kubernetes.kinds import (
 from mcs.kubernetes.objects.dependencies import PRESENT_IN_EVERY_CLUSTER
 from mcs.kubernetes.objects.priority_classes import MAX_SOURCES, encode_priority_class
 from mcs.kubernetes.objects.runtime_classes import encode_runtime_class
+from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUME_CLASSES
 from mcs.names import ALL_SOURCES, NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, Keys
 
 REPORTED_KINDS: Final[tuple[Kind[Any], ...]] = (
     NAMESPACES,
     SERVICE_ACCOUNTS,
-    CLAIMS,
+    VOLUME_CLAIMS,
     QUOTAS,
     LIMIT_RANGES,
     PRIORITY_CLASSES,
     RUNTIME_CLASSES,
-    STORAGE_CLASSES,
+    VOLUME_CLASSES,
     CSI_DRIVERS,
     ROLES,
 )
 """The kinds that a target reports. The only Role that it reports is `RESULTS_ROLE`."""
 
 POD_SECURITY_LABEL: Final = "pod-security.kubernetes.io/enforce"
-_KINDS_WITH_SOURCE_LABELS: Final = (NAMESPACES, SERVICE_ACCOUNTS, CLAIMS)
+_KINDS_WITH_SOURCE_LABELS: Final = (NAMESPACES.name, SERVICE_ACCOUNTS.name, CLAIMS.name)
 """The kinds whose labels name the source clusters that may use them."""
 
 
@@ -76,7 +76,7 @@ def observe_referenced_object(
     ):
         return None
     namespace, labels = metadata.namespace, metadata.labels or {}
-    if kind in _KINDS_WITH_SOURCE_LABELS:
+    if kind.name in _KINDS_WITH_SOURCE_LABELS:
         value = ",".join(list_allowed_sources(labels))
     if kind is NAMESPACES:
         if labels.get(NAMESPACE_LABEL) != NAMESPACE_ENABLED:
@@ -86,7 +86,7 @@ def observe_referenced_object(
             value = f"{value};{level}"
         if scope := labels.get((keys or Keys()).elect_annotation):
             value = f"{value}{ELECT_SCOPE_PREFIX}{scope}"
-    if kind is CLAIMS and not value:
+    if kind.name == CLAIMS.name and not value:
         return None
     if isinstance(item, QuotaOrLimitRange):
         value = hashlib.blake2b(item.spec, digest_size=8).hexdigest()

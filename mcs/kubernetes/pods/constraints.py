@@ -14,17 +14,15 @@ from mcs.events.constraints import (
     Constraints,
     NodeSelectorTerm,
     Preference,
-    Requirement,
     Toleration,
     TopologyRule,
 )
 from mcs.kubernetes.kinds import (
     NodeAffinitySpec,
     PodSpec,
-    RequirementSpec,
-    TermSpec,
     TolerationSpec,
 )
+from mcs.kubernetes.node_selectors import convert_node_selector, convert_term
 from mcs.kubernetes.pods.implied_tolerations import find_admission_tolerations
 from mcs.kubernetes.pods.steering_mark import STEERING_KEY
 from mcs.names import GATE
@@ -64,14 +62,12 @@ def extract_scheduling_constraints(
         Preference(weight=preference.weight, term=term)
         for preference in preferred
         # Drop a preference with an empty term, because Kubernetes matches it with no node.
-        if (term := _to_term(preference.preference)) != NodeSelectorTerm()
+        if (term := convert_term(preference.preference)) != NodeSelectorTerm()
         and not any(requirement.key == STEERING_KEY for requirement in term.labels)
     )
     return Constraints(
         selector=dict(sorted((spec.node_selector or {}).items())),
-        affinity=None
-        if required is None
-        else tuple(_to_term(term) for term in required.node_selector_terms or ()),
+        affinity=convert_node_selector(required),
         tolerations=tuple(map(to_toleration, (*declared, *implied))),
         preferred=preferences if len(_encoder.encode(preferences)) <= MAX_PREFERENCE_BYTES else (),
         topology=topology,
@@ -81,17 +77,6 @@ def extract_scheduling_constraints(
 def list_non_mcs_scheduling_gates(spec: PodSpec) -> tuple[str, ...]:
     """Return the names of a pod's scheduling gates, except the gate of mcs."""
     return tuple(gate.name for gate in spec.scheduling_gates or () if gate.name != GATE)
-
-
-def _to_term(term: TermSpec) -> NodeSelectorTerm:
-    return NodeSelectorTerm(
-        labels=tuple(_to_requirement(item) for item in term.match_expressions or ()),
-        fields=tuple(_to_requirement(item) for item in term.match_fields or ()),
-    )
-
-
-def _to_requirement(item: RequirementSpec) -> Requirement:
-    return Requirement(key=item.key, operator=item.operator, values=tuple(item.values or ()))
 
 
 def to_toleration(item: TolerationSpec) -> Toleration:

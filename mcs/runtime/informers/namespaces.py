@@ -9,6 +9,8 @@ from mcs.lifecycle.rejections import accepts_delegates
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
 
+NamespaceHandler = Callable[[Namespace | None, Namespace | None], None]
+
 
 class NamespaceInformer(Informer[Namespace, Namespace]):
     """A cache of the cluster's namespaces."""
@@ -17,11 +19,20 @@ class NamespaceInformer(Informer[Namespace, Namespace]):
         self,
         cluster: Cluster,
         clock: Clock,
-        on_change: Callable[[Namespace | None, Namespace | None], None] = lambda *_: None,
+        on_change: NamespaceHandler = lambda *_: None,
     ) -> None:
+        self._handlers = [on_change]
         super().__init__(
-            cluster, NAMESPACES, clock, keep=lambda namespace: namespace, on_change=on_change
+            cluster, NAMESPACES, clock, keep=lambda namespace: namespace, on_change=self._notify
         )
+
+    def add_event_handler(self, handler: NamespaceHandler) -> None:
+        """Call `handler` with the old and the new state of each namespace that changes."""
+        self._handlers.append(handler)
+
+    def _notify(self, before: Namespace | None, after: Namespace | None) -> None:
+        for handler in self._handlers:
+            handler(before, after)
 
     def get(self, name: str) -> Namespace | None:
         """Return the cached namespace with this name, or None."""
