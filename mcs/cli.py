@@ -49,7 +49,7 @@ CONTEXT: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 10
 # top-level help does not have to import the commands.
 _GROUPS: Final = {
     "Everyday commands": {
-        "get": "List pods, nodes or clusters.",
+        "get": "List pods, claims, nodes or clusters.",
         "why": "Explain where a pod runs, or why a pod or Job is Pending.",
         "status": "Show the capacity of clusters and why pods are Pending.",
         "ask": "Check whether and where pods would start now (dry run).",

@@ -1,4 +1,4 @@
-"""`mcs get`: lists pods, nodes or clusters, like `kubectl get`."""
+"""`mcs get`: lists pods, claims, nodes or clusters, like `kubectl get`."""
 
 from __future__ import annotations
 
@@ -30,7 +30,13 @@ if TYPE_CHECKING:
     from mcs.query.get.request import Listing, ListingRequest
     from mcs.query.history import History
 
-_POD_OPTIONS: Final = {"source": "--source", "node": "--node", "workload": "--for"}
+_LIMITED_OPTIONS: Final = {
+    "source": ("--source", ("pod", "claim"), "pods and claims"),
+    "node": ("--node", ("pod",), "pods"),
+    "workload": ("--for", ("pod",), "pods"),
+    "resource": ("--resource", ("pod", "node", "cluster"), "pods, nodes and clusters"),
+}
+"""The options that apply only to some types, with those types and their description."""
 
 
 @click.command(
@@ -39,15 +45,16 @@ _POD_OPTIONS: Final = {"source": "--source", "node": "--node", "workload": "--fo
         ("mcs get pods -A --state Pending -o wide", "show why pods are Pending"),
         ("mcs get pods --for job/train --watch", "watch the pods of a Job"),
         ("mcs get pods --node gpu-04 --at 10m", "what ran there ten minutes ago"),
+        ("mcs get claims -A --cluster c2", "show the volumes that c2 stores"),
         ("mcs get clusters", "show the free capacity"),
         ("mcs get nodes --resource gpu", "show which nodes have free GPUs"),
-        notes="With only a kubeconfig, you can list the pods of the namespaces in which you may "
-        "run `kubectl get pods`. Nodes and clusters need NATS credentials.",
+        notes="With only a kubeconfig, you can list the pods and claims of the namespaces in which "
+        "you may run `kubectl get pods`. Nodes and clusters need NATS credentials.",
     )
 )
 @click.argument(
     "words",
-    metavar="pods|nodes|clusters [NAME...]",
+    metavar="pods|claims|nodes|clusters [NAME...]",
     nargs=-1,
     shell_complete=get_arguments.complete_argument,
 )
@@ -60,12 +67,12 @@ _POD_OPTIONS: Final = {"source": "--source", "node": "--node", "workload": "--fo
     # Ignore MCS_CLUSTER. For other commands, that variable names the source cluster of pods,
     # whereas this option selects the cluster in which pods run.
     envvar=None,
-    help="List only the pods that run in this cluster, or the nodes of this cluster.",
+    help="List only the pods that run in this cluster, the claims that it stores, or its nodes.",
     shell_complete=name_completion.clusters,
 )
 @option_with_env_var(
     "--source NAME",
-    help="List only the pods that were created in this cluster.",
+    help="List only the pods or claims that were created in this cluster.",
     shell_complete=name_completion.clusters,
 )
 @option_with_env_var(
@@ -105,20 +112,22 @@ _POD_OPTIONS: Final = {"source": "--source", "node": "--node", "workload": "--fo
 def get(
     *, words: tuple[str, ...], output: str, watch: bool, no_headers: bool, **options: Any
 ) -> None:
-    """List elected pods, nodes or clusters, now or at a past point in time.
+    """List elected pods, claims, nodes or clusters, now or at a past point in time.
 
-    A pod is shown with the cluster and the real node on which it runs. Nodes and clusters are shown
-    with their free and their total CPU, memory and accelerators.
+    A pod is shown with the cluster and the real node on which it runs. A PersistentVolumeClaim is
+    shown with the cluster that stores its data. Nodes and clusters are shown with their free and
+    their total CPU, memory and accelerators.
 
-    As in kubectl, you can write `po` for pods, `no` for nodes, and `pod/NAME` for `pods NAME`. The
-    name of a pod can also be NAMESPACE/NAME, and the name of a node can be CLUSTER/NAME.
+    As in kubectl, you can write `po` for pods, `pvc` for claims, `no` for nodes, and `pod/NAME`
+    for `pods NAME`. The name of a pod or a claim can also be NAMESPACE/NAME, and the name of a node
+    can be CLUSTER/NAME.
     """
     from mcs.commands.cli_support.listing_output import ListingPrinter
-    from mcs.commands.cli_support.pods_through_cluster import print_pods_through_cluster
+    from mcs.commands.cli_support.listings_through_cluster import print_through_cluster
     from mcs.commands.cli_support.watching import refuse_watch_of_the_past
 
     kind, names = get_arguments.parse_get_arguments(words)
-    access = pop_cluster_access(options, by_default=kind == "pod")
+    access = pop_cluster_access(options, by_default=kind in get_arguments.NAMESPACED_KINDS)
     source = pop_log_source(options)
     request = _build_request(kind, names, access, options)
     if watch:
@@ -127,13 +136,13 @@ def get(
     if access is None:
         _print_from_log(source, kind, request, printer, watch=watch)
     else:
-        if kind != "pod":
+        if kind not in get_arguments.NAMESPACED_KINDS:
             raise click.UsageError(
                 f"`mcs get {kind}s` needs NATS credentials instead of a kubeconfig: leave out "
                 "--context, --kubeconfig and --as, and select the credentials with --nats-dir"
             )
         refuse_options_that_need_the_log({"--source": request.source})
-        print_pods_through_cluster(access, request, printer, watch=watch)
+        print_through_cluster(access, kind, request, printer, watch=watch)
 
 
 def _build_request(
@@ -141,12 +150,15 @@ def _build_request(
 ) -> ListingRequest:
     """Build the request from the filter options, and reject invalid values before connecting."""
     from mcs.commands.cli_support.queries import validate_point_in_time_options
+    from mcs.query.get.claims import parse_claim_names
     from mcs.query.get.pods import parse_pod_names
     from mcs.query.get.request import ListingRequest, parse_statuses
 
-    for name, flag in _POD_OPTIONS.items():
-        if kind != "pod" and is_on_command_line(name):
-            raise click.UsageError(f"{flag} applies only to pods: leave it out, or list pods")
+    for name, (flag, kinds, description) in _LIMITED_OPTIONS.items():
+        if kind not in kinds and is_on_command_line(name):
+            raise click.UsageError(
+                f"{flag} applies only to {description}: leave it out, or list pods"
+            )
     if names and kind == "pod" and options["workload"]:
         raise click.UsageError("--for cannot be combined with names: leave out one of them")
     validate_point_in_time_options(options["at"])
@@ -154,13 +166,15 @@ def _build_request(
 
     namespace = options["namespace"]
     is_whole_node = options["node"] and not namespace and access is None
-    if options.pop("all_namespaces") or is_whole_node or kind != "pod":
+    if options.pop("all_namespaces") or is_whole_node or kind not in get_arguments.NAMESPACED_KINDS:
         namespace = ""
     elif not namespace:
         namespace = resolve_namespace("") if access is None else access.namespace
     request = ListingRequest(names=names, default_namespace=namespace, **options)
     if kind == "pod":
         parse_pod_names(request)
+    elif kind == "claim":
+        parse_claim_names(request)
     return request
 
 
@@ -169,11 +183,13 @@ def _print_from_log(
 ) -> None:
     from mcs.commands.cli_support.queries import run_query
     from mcs.commands.cli_support.watching import watch_log
+    from mcs.query.get.claims import list_requested_claims
     from mcs.query.get.nodes_and_clusters import list_requested_clusters, list_requested_nodes
     from mcs.query.get.pods import list_requested_pods
 
     list_rows = {
         "pod": list_requested_pods,
+        "claim": list_requested_claims,
         "node": list_requested_nodes,
         "cluster": list_requested_clusters,
     }[kind]

@@ -263,7 +263,7 @@ def test_json_output_for_one_named_pod_is_an_object_instead_of_a_list(get):
 @pytest.mark.parametrize(
     ("words", "typed", "expected"),
     [
-        ("", "", "pods nodes clusters"),
+        ("", "", "pods claims nodes clusters"),
         ("pods", "t", "train-a train-b twin"),
         ("pods -n other", "", "1e3"),
         ("pods", "other/", "other/1e3"),

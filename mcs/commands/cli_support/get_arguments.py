@@ -15,19 +15,24 @@ from mcs.commands.cli_support.namespaces import resolve_namespace
 if TYPE_CHECKING:
     from mcs.projections.state import State
 
+NAMESPACED_KINDS: Final = ("pod", "claim")
+"""The types that have a namespace, and that a user with only a kubeconfig can list."""
+
 _KINDS: Final = {
     **dict.fromkeys(("pods", "pod", "po"), "pod"),
+    **dict.fromkeys(("claims", "claim", "pvc", "pvcs"), "claim"),
+    **dict.fromkeys(("persistentvolumeclaims", "persistentvolumeclaim"), "claim"),
     **dict.fromkeys(("nodes", "node", "no"), "node"),
     **dict.fromkeys(("clusters", "cluster"), "cluster"),
 }
-_USAGE: Final = "use `mcs get pods`, `mcs get nodes` or `mcs get clusters`"
+_USAGE: Final = "use `mcs get pods`, `mcs get claims`, `mcs get nodes` or `mcs get clusters`"
 
 
 def parse_get_arguments(words: Sequence[str]) -> tuple[str, tuple[str, ...]]:
     """Parse `TYPE [NAME...]` or `TYPE/NAME...`.
 
     Returns:
-        The type, which is `pod`, `node` or `cluster`, and the names.
+        The type, which is `pod`, `claim`, `node` or `cluster`, and the names.
 
     Raises:
         click.UsageError: The type is missing or unknown, or there are several types.
@@ -57,12 +62,14 @@ def parse_get_arguments(words: Sequence[str]) -> tuple[str, tuple[str, ...]]:
 
 
 def get_status_type(kind: str) -> type[StrEnum]:
-    """Return the enum of the statuses for `kind`, which is `pod`, `node` or `cluster`."""
+    """Return the enum of the statuses for a type that `parse_get_arguments` returns."""
+    from mcs.query.listings.claims import ClaimStatus
     from mcs.query.listings.clusters import ClusterStatus
     from mcs.query.listings.nodes import NodeStatus
     from mcs.query.listings.pods import PodStatus
 
-    return {"pod": PodStatus, "node": NodeStatus, "cluster": ClusterStatus}[kind]
+    types = {"pod": PodStatus, "claim": ClaimStatus, "node": NodeStatus, "cluster": ClusterStatus}
+    return types[kind]
 
 
 def complete_argument(context: click.Context, parameter: click.Parameter, typed: str) -> list[str]:
@@ -70,13 +77,13 @@ def complete_argument(context: click.Context, parameter: click.Parameter, typed:
     words = context.params.get("words") or ()
     type_word, slash, _ = typed.partition("/")
     if not words and not slash:
-        return [each for each in ("pods", "nodes", "clusters") if each.startswith(typed)]
+        return [each for each in ("pods", "claims", "nodes", "clusters") if each.startswith(typed)]
     kind = _KINDS.get((words[0] if words else typed).partition("/")[0].lower(), "")
     prefix = f"{type_word}/" if slash and type_word in _KINDS else ""
 
     def list_names(state: State) -> Iterable[str]:
-        if kind == "pod":
-            names = _list_pod_names(state, context, with_namespace=bool(slash) and not prefix)
+        if kind in NAMESPACED_KINDS:
+            names = _list_names(state, kind, context, with_namespace=bool(slash) and not prefix)
         else:
             names = {"node": _list_node_names(state), "cluster": state.membership.members}[kind]
         return (prefix + name for name in names)
@@ -113,15 +120,21 @@ def _list_workloads(state: State) -> Iterable[str]:
     return (get_workload(state, proxy).lower() for proxy in state.backlog.proxies.values())
 
 
-def _list_pod_names(state: State, context: click.Context, *, with_namespace: bool) -> Iterable[str]:
+def _list_names(
+    state: State, kind: str, context: click.Context, *, with_namespace: bool
+) -> Iterable[str]:
+    """Return the names of the pods or the claims."""
+    from mcs.query.listings.claims import list_claims
+
     pods = [proxy for proxy in state.backlog.proxies.values() if not proxy.gone]
+    items = pods if kind == "pod" else list_claims(state)
     if with_namespace:
-        return (f"{pod.namespace}/{pod.name}" for pod in pods)
+        return (f"{each.namespace}/{each.name}" for each in items)
     namespace = resolve_namespace(
         context.params.get("namespace") or "",
         all_namespaces=bool(context.params.get("all_namespaces")),
     )
-    return (pod.name for pod in pods if namespace in {"", pod.namespace})
+    return (each.name for each in items if namespace in {"", each.namespace})
 
 
 def _find_typed_kind(context: click.Context) -> str:
@@ -139,6 +152,8 @@ def _describe_unknown_type(words: Sequence[str]) -> str:
     problem = f"cannot list objects of the type {type_word!r}"
     if "," in type_word:
         return f"{problem}: list one type at a time"
+    if type_word.lower().removesuffix("s") in {"pv", "volume", "persistentvolume"}:
+        return f"{problem}: to see which clusters store the volumes, use `mcs get claims`"
     if is_common_kind(type_word.lower()):
         workload = f"{type_word}/{name or next(iter(words[1:]), 'NAME')}"
         return f"{problem}: to list the pods of a workload, use `mcs get pods --for {workload}`"

@@ -1,4 +1,4 @@
-"""Prints the pods, nodes or clusters that `mcs get` has found, once or as they change."""
+"""Prints the rows that `mcs get` has found, once or as they change."""
 
 from __future__ import annotations
 
@@ -8,12 +8,14 @@ from typing import Any, Final
 import click
 from msgspec.structs import replace
 
+from mcs.commands.cli_support.get_arguments import NAMESPACED_KINDS
 from mcs.commands.cli_support.messages import print_note
 from mcs.commands.cli_support.output import echo_data
 from mcs.commands.cli_support.output_formats import DATA_FORMATS
 from mcs.query.errors import NotInLog
 from mcs.query.get.columns import (
     ListingColumn,
+    build_claim_columns,
     build_cluster_columns,
     build_node_columns,
     build_pod_columns,
@@ -22,6 +24,7 @@ from mcs.query.get.columns import (
     format_cells,
 )
 from mcs.query.get.request import ListedRow, Listing, ListingRequest
+from mcs.query.listings.claims import ClaimRow
 from mcs.query.listings.nodes import NodeRow
 from mcs.query.listings.pods import PodRow
 from mcs.text.amounts import format_iso_time
@@ -41,7 +44,7 @@ class ListingPrinter:
     standard error.
 
     Args:
-        kind: `pod`, `node` or `cluster`.
+        kind: `pod`, `claim`, `node` or `cluster`.
         request: The names and filters that the user gave to `mcs get`.
         output: The value of `--output`.
         has_headers: Whether tables start with the headings of their columns.
@@ -112,21 +115,29 @@ class ListingPrinter:
             for row in rows:
                 echo_data(row, self._output, stream=True)
         elif self._output == "name":
-            click.echo("\n".join(_sanitize(f"{self._kind}/{row.name}") for row in rows))
+            click.echo("\n".join(_sanitize(_format_name(self._kind, row)) for row in rows))
         else:
             self._print_table(self._choose_columns(rows, time_ns), rows)
 
     def _choose_columns(self, rows: Sequence[ListedRow], time_ns: int) -> list[ListingColumn]:
         self._accelerators |= find_accelerators(rows)
         is_wide = self._output == "wide"
-        if self._kind != "pod":
+        if self._kind not in NAMESPACED_KINDS:
             build = build_node_columns if self._kind == "node" else build_cluster_columns
             return build(self._accelerators, is_wide=is_wide)
-        pods = {(row.source, row.namespace, row.name) for row in rows if isinstance(row, PodRow)}
-        self._with_namespace |= any(pod[1] != self._request.default_namespace for pod in pods)
-        # Add the SOURCE column if two pods have the same namespace and name, because only their
-        # source clusters distinguish such pods.
-        self._with_source |= len({pod[1:] for pod in pods}) < len(pods)
+        names = {
+            (row.source, row.namespace, row.name)
+            for row in rows
+            if isinstance(row, PodRow | ClaimRow)
+        }
+        self._with_namespace |= any(each[1] != self._request.default_namespace for each in names)
+        # Add the SOURCE column if two rows have the same namespace and name, because only their
+        # source clusters distinguish such rows.
+        self._with_source |= len({each[1:] for each in names}) < len(names)
+        if self._kind == "claim":
+            return build_claim_columns(
+                is_wide=is_wide, with_namespace=self._with_namespace, with_source=self._with_source
+            )
         return build_pod_columns(
             self._accelerators,
             time_ns,
@@ -151,7 +162,7 @@ class ListingPrinter:
     def _print_notes(self, listing: Listing, *, with_total: bool) -> None:
         notes = list(listing.notes)
         if not listing.rows and not listing.not_found:
-            is_namespaced = self._kind == "pod" and not self._request.names
+            is_namespaced = self._kind in NAMESPACED_KINDS and not self._request.names
             namespace = self._request.default_namespace if is_namespaced else ""
             where = f" in {namespace} namespace" if namespace else ""
             notes.insert(0, f"No resources found{where}.")
@@ -179,10 +190,22 @@ def _print_list(listing: Listing, output: str) -> None:
         echo_data(listing.rows[start : start + _YAML_BATCH_ROWS], output)
 
 
+def _format_name(kind: str, row: ListedRow) -> str:
+    """Return the `TYPE/NAME` of a row for `--output name`."""
+    if not isinstance(row, ClaimRow):
+        return f"{kind}/{row.name}"
+    # A new claim can have the name of the claim that retained data came from. Print the guest
+    # claim's name, so that a pipe into `kubectl delete` cannot delete that new claim.
+    return f"persistentvolumeclaim/{row.guest if row.is_unclaimed else row.name}"
+
+
 def _get_key(row: ListedRow) -> tuple[str, ...]:
-    """Return the values that identify the same pod, node or cluster in successive listings."""
+    """Return the values that identify the same object in successive listings."""
     if isinstance(row, PodRow):
         return (row.uid,)
+    if isinstance(row, ClaimRow):
+        name = (row.cluster, row.guest) if row.is_unclaimed else (row.name,)
+        return (row.source, row.namespace, *name)
     return (row.cluster, row.name) if isinstance(row, NodeRow) else (row.name,)
 
 

@@ -15,6 +15,7 @@ from mcs.accelerators import is_accelerator, list_accelerators
 from mcs.projections.run_history import parse_timestamp
 from mcs.quantities import CPU, MEMORY
 from mcs.query.get.request import CapacityTotal, ListedRow
+from mcs.query.listings.claims import ClaimRow
 from mcs.query.listings.clusters import ClusterRow
 from mcs.query.listings.nodes import NodeRow
 from mcs.query.listings.pods import PodRow
@@ -66,6 +67,24 @@ def build_pod_columns(
             *_build_resource_columns("", accelerators, _format_request),
             *map(_create_field_column, ("priority", "user", "reason")),
         ]
+    return columns
+
+
+def build_claim_columns(
+    *, is_wide: bool, with_namespace: bool, with_source: bool
+) -> list[ListingColumn]:
+    """Return the columns for claims."""
+    fields = ["namespace"] if with_namespace else []
+    columns = [
+        *map(_create_field_column, (*fields, "name", "status", "cluster")),
+        ListingColumn("SIZE", lambda row: format_amount(MEMORY, row.size)),
+        ListingColumn("CLASS", attrgetter("storage_class")),
+        _create_field_column("topology"),
+    ]
+    if is_wide or with_source:
+        columns.append(_create_field_column("source"))
+    if is_wide:
+        columns += map(_create_field_column, ("guest", "reason"))
     return columns
 
 
@@ -158,4 +177,6 @@ def _format_labels(labels: Mapping[str, str]) -> str:
 
 
 def _get_amounts(row: ListedRow) -> Mapping[str, int]:
+    if isinstance(row, ClaimRow):
+        return {}
     return row.requests if isinstance(row, PodRow) else row.allocatable

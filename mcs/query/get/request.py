@@ -10,11 +10,12 @@ import msgspec
 
 from mcs.errors import BadSettings
 from mcs.quantities import Resources
+from mcs.query.listings.claims import ClaimRow
 from mcs.query.listings.clusters import ClusterRow
 from mcs.query.listings.nodes import NodeRow
 from mcs.query.listings.pods import PodRow
 
-ListedRow = PodRow | NodeRow | ClusterRow
+ListedRow = PodRow | ClaimRow | NodeRow | ClusterRow
 _Status = TypeVar("_Status", bound=StrEnum)
 
 # kubectl shows the status `Completed` for a pod in the phase Succeeded, so accept both words.
@@ -27,8 +28,8 @@ class ListingRequest(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         namespace: The value of `--namespace`.
         default_namespace: The namespace to list, which is empty for all namespaces.
-        cluster: The cluster of the nodes, or the cluster in which the pods run.
-        source: The cluster in which the pods were created.
+        cluster: The cluster of the nodes, or the cluster that runs the pods or stores the claims.
+        source: The cluster in which the pods or claims were created.
         node: The node on which the pods run, as `NAME` or `CLUSTER/NAME`.
         statuses: The values of `--state`, in uppercase or lowercase. Each value can contain several
             statuses, separated by commas.

@@ -9,6 +9,7 @@ from typing import Any, Final, TypeVar
 from mcs.errors import BadSettings
 from mcs.quantities import Resources
 from mcs.query.get.request import ListedRow
+from mcs.query.listings.claims import ClaimRow
 from mcs.query.listings.pods import PodRow
 from mcs.text.capacity import matches_resource_name
 
@@ -18,6 +19,10 @@ _FIELDS: Final = {
     "pod": (
         *("name", "namespace", "status", "cluster", "node", "age", "created"),
         *("source", "workload", "priority", "user", "reason"),
+    ),
+    "claim": (
+        *("name", "namespace", "status", "cluster", "size", "class", "topology"),
+        *("source", "guest", "reason"),
     ),
     "node": ("name", "cluster", "status", "pods", "other-pods", "pool"),
     "cluster": ("name", "status", "nodes", "pods"),
@@ -35,8 +40,8 @@ _COMMON_RESOURCES: Final = ("cpu", "memory", "gpu")
 
 
 def list_sort_keys(kind: str) -> tuple[str, ...]:
-    """Return the values of `--sort-by` that are always valid for `pod`, `node` or `cluster`."""
-    return (*_FIELDS[kind], *_COMMON_RESOURCES)
+    """Return the values of `--sort-by` that are always valid for a kind, such as `pod`."""
+    return _FIELDS[kind] if kind == "claim" else (*_FIELDS[kind], *_COMMON_RESOURCES)
 
 
 def sort_rows(kind: str, rows: Sequence[_Row], sort_by: str) -> Sequence[_Row]:
@@ -54,10 +59,13 @@ def sort_rows(kind: str, rows: Sequence[_Row], sort_by: str) -> Sequence[_Row]:
     word = _KUBECTL_PATHS.get(word, word)
     is_descending = sort_by.startswith("-")
     if word not in _FIELDS[kind]:
+        if kind == "claim":
+            raise BadSettings(f"cannot sort by {word!r}: use one of {', '.join(_FIELDS[kind])}")
         return sorted(rows, key=_create_resource_key(kind, rows, word), reverse=is_descending)
     if word == "age":
         word, is_descending = "created", not is_descending
-    return sorted(rows, key=attrgetter(word.replace("-", "_")), reverse=is_descending)
+    field = "storage_class" if word == "class" else word.replace("-", "_")
+    return sorted(rows, key=attrgetter(field), reverse=is_descending)
 
 
 def _create_resource_key(kind: str, rows: Sequence[ListedRow], word: str) -> Callable[[Any], int]:
@@ -73,4 +81,5 @@ def _create_resource_key(kind: str, rows: Sequence[ListedRow], word: str) -> Cal
 
 
 def _get_amounts(row: ListedRow) -> Resources:
+    assert not isinstance(row, ClaimRow)
     return row.requests if isinstance(row, PodRow) else row.free

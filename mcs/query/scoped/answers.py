@@ -26,6 +26,7 @@ from mcs.projections.run_history import parse_timestamp
 from mcs.projections.state import State
 from mcs.query.ask import discover_pods, simulate_pods
 from mcs.query.errors import NotInLog
+from mcs.query.listings.claims import list_claims
 from mcs.query.listings.pods import list_pods
 from mcs.query.pods.references import PodOrWorkload
 from mcs.query.progress import ignore_progress_or_notice
@@ -33,7 +34,9 @@ from mcs.query.scoped.manifests import refuse_pods_in_other_namespaces, unpack_m
 from mcs.query.scoped.messages import (
     MAX_ANSWER_BYTES,
     AskQuery,
+    ClaimsQuery,
     PodsQuery,
+    ScopedClaimList,
     ScopedPodList,
     ScopedQuery,
     WhyQuery,
@@ -51,6 +54,7 @@ _USER_ERRORS: Final = (
 # clocks can differ. A pod may therefore appear to be this much older than its own namespace.
 _API_SERVER_CLOCK_SKEW_NS: Final = 5 * SECOND_NS
 _MAX_ERROR_LENGTH: Final = 4000
+_SIZE_REMEDIES: Final = {AskQuery: "pass fewer objects", ClaimsQuery: "list one namespace"}
 _SEE_SERVER_LOG: Final = "ask your administrator to read the log of the Deployment mcs-query-server"
 
 _logger = logging.getLogger(__name__)
@@ -96,7 +100,7 @@ def compute_response(
     except Exception as error:  # noqa: BLE001 (reported to the user and logged)
         return describe_failure(error)
     if len(body) > MAX_BODY_BYTES or len(encoded) > MAX_ANSWER_BYTES:
-        remedy = "pass fewer objects" if isinstance(query, AskQuery) else "select fewer pods"
+        remedy = _SIZE_REMEDIES.get(type(query), "select fewer pods")
         return build_error_response(
             BadSettings,
             f"the compressed answer exceeds the limit of {MAX_BODY_BYTES >> 10} KiB: {remedy}",
@@ -119,13 +123,15 @@ def describe_failure(error: Exception) -> QueryResponse:
 
 def _compute_answer(
     state: State, time_ns: int, scope: QueryScope, query: ScopedQuery
-) -> ScopedPodList | WhyAnswer | AskReport:
+) -> ScopedPodList | ScopedClaimList | WhyAnswer | AskReport:
     # `PodFilter` treats an empty source or namespace as a wildcard, which would reveal the pods of
     # other tenants. Make sure that neither is empty.
     assert scope.source
     assert scope.namespace != ""
     if isinstance(query, PodsQuery):
         return _list_pods(state, time_ns, scope, query)
+    if isinstance(query, ClaimsQuery):
+        return _list_claims(state, time_ns, scope)
     if isinstance(query, WhyQuery):
         return _explain(state, time_ns, scope, query)
     assert isinstance(query, AskQuery)
@@ -147,6 +153,14 @@ def _list_pods(state: State, time_ns: int, scope: QueryScope, query: PodsQuery) 
         if (parse_timestamp(row.created) or 0) >= scope.oldest_pod_ns // SECOND_NS
     ]
     return ScopedPodList(time_ns=time_ns, source=scope.source, pods=rows)
+
+
+def _list_claims(state: State, time_ns: int, scope: QueryScope) -> ScopedClaimList:
+    rows = list_claims(state, source=scope.source, namespace=scope.namespace or "")
+    # Retained data outlives its namespace, so it can belong to an earlier namespace with the same
+    # name. Like a Released PersistentVolume, it is visible only with access to the whole cluster.
+    visible = [row for row in rows if scope.namespace is None or not row.is_unclaimed]
+    return ScopedClaimList(time_ns=time_ns, claims=visible)
 
 
 def _explain(state: State, time_ns: int, scope: QueryScope, query: WhyQuery) -> WhyAnswer:

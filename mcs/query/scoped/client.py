@@ -15,7 +15,9 @@ from mcs.query.pods.references import PodOrWorkload
 from mcs.query.scoped.manifests import pack_manifest
 from mcs.query.scoped.messages import (
     AskQuery,
+    ClaimsQuery,
     PodsQuery,
+    ScopedClaimList,
     ScopedPodList,
     ScopedQuery,
     WhyQuery,
@@ -47,6 +49,10 @@ class ScopedQueryClient:
         """
         query = PodsQuery(filter=selected, at=at)
         return await self._request(QueryKind.PODS, selected.namespace, query, ScopedPodList)
+
+    async def claims(self, namespace: str, at: str = "") -> ScopedClaimList:
+        """List the claims of a namespace, or of all namespaces if it is "" (`mcs get claims`)."""
+        return await self._request(QueryKind.CLAIMS, namespace, ClaimsQuery(at=at), ScopedClaimList)
 
     async def why(self, reference: PodOrWorkload, at: str = "") -> WhyAnswer:
         """Explain the status of a pod or a workload (`mcs why`).

@@ -14,6 +14,7 @@ import msgspec
 from mcs import errors
 from mcs.errors import BadSettings, McsError
 from mcs.query.errors import NotInLog
+from mcs.query.listings.claims import ClaimRow
 from mcs.query.listings.pods import PodFilter, PodRow
 from mcs.runtime.control.queries import QueryKind, QueryResponse
 
@@ -57,6 +58,10 @@ class PodsQuery(ScopedQuery, frozen=True, kw_only=True):
     filter: PodFilter
 
 
+class ClaimsQuery(ScopedQuery, frozen=True, kw_only=True):
+    """The arguments of `mcs get claims`. The command applies its filters to the answer."""
+
+
 class WhyQuery(ScopedQuery, frozen=True, kw_only=True):
     """The arguments of `mcs why`. `kind` is the kind of a workload, and is empty for a pod."""
 
@@ -83,6 +88,7 @@ class AskQuery(ScopedQuery, frozen=True, kw_only=True):
 
 QUERY_TYPES: Final[dict[QueryKind, type[ScopedQuery]]] = {
     QueryKind.PODS: PodsQuery,
+    QueryKind.CLAIMS: ClaimsQuery,
     QueryKind.WHY: WhyQuery,
     QueryKind.ASK: AskQuery,
 }
@@ -99,6 +105,13 @@ class ScopedPodList(msgspec.Struct, frozen=True, kw_only=True):
     time_ns: int
     source: str
     pods: list[PodRow]
+
+
+class ScopedClaimList(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer to a `ClaimsQuery`, which describes the Unix time `time_ns`."""
+
+    time_ns: int
+    claims: list[ClaimRow]
 
 
 def decode_compressed_json(data: bytes, expected: type[_T], max_bytes: int) -> _T:

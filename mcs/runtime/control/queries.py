@@ -38,9 +38,10 @@ _logger = logging.getLogger(__name__)
 
 
 class QueryKind(StrEnum):
-    """The command that a query implements: `mcs get pods`, `mcs why` or `mcs ask`."""
+    """The command that a query implements: `mcs get`, `mcs why` or `mcs ask`."""
 
     PODS = "pods"
+    CLAIMS = "claims"
     WHY = "why"
     ASK = "ask"
 

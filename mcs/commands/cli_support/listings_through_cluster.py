@@ -1,4 +1,4 @@
-"""Lists pods for a user of `mcs get pods` who has only a kubeconfig."""
+"""Lists pods or claims for a user of `mcs get` who has only a kubeconfig."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from mcs.commands.cli_support.cluster_access import ClusterAccess, run_cluster_query
 from mcs.commands.cli_support.listing_output import ListingPrinter
 from mcs.commands.cli_support.watching import WatchSession
+from mcs.query.get.claims import parse_claim_names, select_requested_claims
 from mcs.query.get.pods import (
     build_candidate_filter,
     build_pod_filter,
@@ -27,25 +28,43 @@ if TYPE_CHECKING:
 _WATCH_INTERVAL_S: Final = 2.0
 
 
-def print_pods_through_cluster(
-    access: ClusterAccess, request: ListingRequest, printer: ListingPrinter, *, watch: bool
+def print_through_cluster(
+    access: ClusterAccess,
+    kind: str,
+    request: ListingRequest,
+    printer: ListingPrinter,
+    *,
+    watch: bool,
 ) -> None:
-    """Request pods through the API server of a cluster, and print them once or as they change."""
+    """Request rows through the API server of a cluster, and print them once or as they change."""
+
+    async def fetch(client: ScopedQueryClient) -> Listing:
+        if kind == "claim":
+            return await _fetch_claims(client, request)
+        return await _fetch_pods(client, request, is_watch=watch)
+
     if not watch:
-        printer.print_listing(run_cluster_query(access, partial(_fetch_listing, request=request)))
+        printer.print_listing(run_cluster_query(access, fetch))
         return
     session = WatchSession(_WATCH_INTERVAL_S)
 
     async def follow(client: ScopedQueryClient) -> None:
         while True:
-            listing = await _fetch_listing(client, request, is_watch=True)
+            listing = await fetch(client)
             await session.print_and_wait(partial(printer.print_changes, listing))
 
     run_cluster_query(access, lambda client: session.run(partial(follow, client)))
 
 
-async def _fetch_listing(
-    client: ScopedQueryClient, request: ListingRequest, *, is_watch: bool = False
+async def _fetch_claims(client: ScopedQueryClient, request: ListingRequest) -> Listing:
+    namespaces = {each for each, _ in parse_claim_names(request)} or {request.default_namespace}
+    answers = [await client.claims(each, request.at) for each in sorted(namespaces)]
+    rows = [row for answer in answers for row in answer.claims]
+    return select_requested_claims(rows, answers[-1].time_ns, request)
+
+
+async def _fetch_pods(
+    client: ScopedQueryClient, request: ListingRequest, *, is_watch: bool
 ) -> Listing:
     references = [argument.likeliest for argument in parse_pod_names(request)]
     if not references:
