@@ -4,6 +4,7 @@
     kubelet, nodes        Nodes, and kubelets that simulate their pods without containers
     kube_scheduler        A scheduler that binds pods to nodes
     autoscaler            An autoscaler that adds nodes for unschedulable pods
+    storage.system        `SimulatedStorage`, which provisions, binds and deletes volumes
     webhook               The real admission webhook of mcs, plugged into `MemoryCluster`
     workflows             A workflow engine that runs steps as pods
     event_log             `MemoryBroker`, whose connections implement `ports.EventLog`

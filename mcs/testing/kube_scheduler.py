@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final, TypeVar
 
 from mcs.errors import ClusterError, Forbidden, Invalid
@@ -25,15 +26,18 @@ from mcs.testing.node_fit import (
     sum_container_requests,
     sum_matching_preferences,
 )
+from mcs.testing.storage.binder import VolumeBinder
+from mcs.testing.storage.system import SimulatedStorage
 
 T = TypeVar("T", bound=Object)
 
 NAME: Final = "default-scheduler"
 RETRY_S: Final = 1.0
+VOLUME_BACKOFF_S: Final = 5.0
 
 
 class KubeScheduler:
-    """A simulated kube-scheduler for one cluster.
+    """A simulated kube-scheduler for one cluster. Without `storage`, it ignores claims.
 
     Attributes:
         delay_s: The delay before reacting to a change, which simulates scheduling back-off.
@@ -45,7 +49,9 @@ class KubeScheduler:
     delay_s = 0.0
     honors_nominations = False
 
-    def __init__(self, cluster: Cluster, clock: Clock) -> None:
+    def __init__(
+        self, cluster: Cluster, clock: Clock, storage: SimulatedStorage | None = None
+    ) -> None:
         self._cluster = cluster
         self._clock = clock
         self.serves: Callable[[Pod], bool] = lambda pod: pod.spec.scheduler_name == NAME
@@ -56,6 +62,9 @@ class KubeScheduler:
         # The informer sees a new binding only after a delay. Until then, this dictionary maps the
         # uid of the bound pod to its node.
         self._bound: dict[str, str] = {}
+        self._volumes = storage and VolumeBinder(storage.objects, clock)
+        if storage is not None:
+            storage.objects.listeners.append(self._changed.set)
 
     async def run(self) -> None:
         """Schedule pods until cancelled."""
@@ -70,7 +79,7 @@ class KubeScheduler:
                     await self._clock.sleep(self.delay_s)
                 self._changed.clear()
                 for pod in self._pending_pods():
-                    await self._schedule(pod)
+                    await self._schedule(pod, group)
 
     def _create_informer(self, kind: Kind[T]) -> Informer[T, T]:
         return Informer(
@@ -103,7 +112,7 @@ class KubeScheduler:
             ),
         )
 
-    async def _schedule(self, pod: Pod) -> None:
+    async def _schedule(self, pod: Pod, group: asyncio.TaskGroup) -> None:
         reasons: Counter[str] = Counter()
         best: tuple[int, int, str] | None = None
         for node in self._nodes.objects.get("", {}).values():
@@ -112,7 +121,7 @@ class KubeScheduler:
                 is_nominated = other.status.nominated_node_name == node.metadata.name
                 if is_nominated and _priority(other) > _priority(pod):
                     _allocate(free, other)
-            failures = list_node_fit_failures(pod, node, free)
+            failures = self._list_failures(pod, node, free)
             reasons.update(failures)
             choice = (-sum_matching_preferences(pod, node), -free["cpu"], node.metadata.name)
             if not failures and (best is None or choice < best):
@@ -122,12 +131,34 @@ class KubeScheduler:
                 await self._mark_error(pod, "running PreFilter plugin: internal error")
             elif best is None:
                 await self._mark_unschedulable(pod, reasons, await self._preempt(pod))
+            elif self._volumes is not None and self._volumes.has_unbound_claims(pod):
+                # The pod keeps its place on the node while its volumes are provisioned.
+                self._bound[pod.metadata.uid] = best[-1]
+                group.create_task(self._bind_with_volumes(pod, best[-1], self._volumes))
             else:
                 await self._bind(pod, best[-1])
         except ClusterError:
             # The pod was deleted or already bound, or the API server is down. Try again later.
             await self._clock.sleep(RETRY_S)
             self._changed.set()
+
+    def _list_failures(self, pod: Pod, node: Node, free: dict[str, int]) -> list[str]:
+        conflict = self._volumes and self._volumes.find_conflict(pod, node)
+        return [conflict] if conflict else list_node_fit_failures(pod, node, free)
+
+    async def _bind_with_volumes(self, pod: Pod, node: str, volumes: VolumeBinder) -> None:
+        with suppress(ClusterError):
+            error = await volumes.bind_claims(pod, node)
+            if not error:
+                await self._bind(pod, node)
+                return
+            await self._mark_error(pod, f'running PreBind plugin "VolumeBinding": {error}')
+        # An entry without a node frees the pod's place, but keeps the pod out of the queue.
+        self._bound[pod.metadata.uid] = ""
+        self._changed.set()
+        await self._clock.sleep(VOLUME_BACKOFF_S)
+        self._bound.pop(pod.metadata.uid, None)
+        self._changed.set()
 
     async def _bind(self, pod: Pod, node: str) -> None:
         name, uid = pod.metadata.name, pod.metadata.uid
@@ -161,7 +192,7 @@ class KubeScheduler:
                 return name
             for other in lower:
                 _allocate(free, other, -1)
-            if lower and not list_node_fit_failures(pod, node, free):
+            if lower and not self._list_failures(pod, node, free):
                 # The pod fits if all lower-priority pods are removed from the node. As in
                 # kube-scheduler, allocate the pod's resources, and then add the removed pods back,
                 # highest priority first. The pods that no longer fit are preempted.

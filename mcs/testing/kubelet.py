@@ -21,6 +21,8 @@ from mcs.ports import Clock, Cluster, Patch
 from mcs.runtime.informers.reflector import Reflector
 from mcs.testing.api_server.object_rules import parse_timestamp_to_unix_s, timestamp
 from mcs.testing.pod_status import pod_status
+from mcs.testing.storage.provisioner import SimulatedDisk
+from mcs.testing.storage.system import SimulatedStorage
 
 RUN_FOR: Final = "mcs.demo/run-for"
 EXIT_CODE: Final = "mcs.demo/exit-code"
@@ -56,7 +58,7 @@ _REJECTION_REASONS: Final = {
 
 
 class Kubelet:
-    """A simulated kubelet for the pods on `nodes`.
+    """A simulated kubelet for the pods on `nodes`. Without `storage`, it ignores their claims.
 
     Attributes:
         trouble: The failure to inject. No pod starts while it is set.
@@ -65,7 +67,14 @@ class Kubelet:
 
     trouble: PodStartFailure | None = None
 
-    def __init__(self, cluster: Cluster, clock: Clock, nodes: Collection[str]) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        clock: Clock,
+        nodes: Collection[str],
+        storage: SimulatedStorage | None = None,
+    ) -> None:
+        self._storage = storage
         self._cluster = cluster
         self._clock = clock
         self._nodes = nodes
@@ -137,10 +146,13 @@ class Kubelet:
         started_s = self._clock.now() + START_S
         if pod.status.phase == "Pending":
             await self._clock.sleep(START_S / 2)
+            disks = await self._mount_disks(pod)
             while failure := self.trouble or self.choose_failure(pod):
                 await self._fail(pod, failure)
                 await self._clock.sleep(RETRY_S)
             self._started.add(pod.metadata.uid)
+            if self._storage is not None:
+                self._storage.record_start(pod, disks)
             started = timestamp(self._clock.now())
             await self._clock.sleep(START_S / 2)
             running = {"running": {"startedAt": started}}
@@ -155,6 +167,17 @@ class Kubelet:
         left_s = started_s + float(annotations[RUN_FOR]) - self._clock.now()
         await self._clock.sleep(max(0.0, left_s))
         await self._finish(pod, int(annotations.get(EXIT_CODE, "0")), started)
+
+    async def _mount_disks(self, pod: Pod) -> Mapping[str, SimulatedDisk]:
+        """Wait until all claims of a pod can be mounted, and return the disks by volume name."""
+        if self._storage is None:
+            return {}
+        if self._storage.find_mountable_disks(pod) is None:
+            waiting = {"waiting": {"reason": "ContainerCreating"}}
+            await self._report(pod, "Pending", waiting, timestamp(self._clock.now()))
+        while (disks := self._storage.find_mountable_disks(pod)) is None:
+            await self._clock.sleep(RETRY_S)
+        return disks
 
     async def _fail(self, pod: Pod, trouble: PodStartFailure) -> None:
         """Report why a pod cannot start."""

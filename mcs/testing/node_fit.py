@@ -10,6 +10,7 @@ from typing import Final
 from mcs.kubernetes.kinds import (
     Node,
     NodeAffinitySpec,
+    NodeSelectorSpec,
     Pod,
     RequirementSpec,
     TaintSpec,
@@ -62,6 +63,13 @@ def sum_matching_preferences(pod: Pod, node: Node) -> int:
     return sum(term.weight for term in terms if _matches_term(term.preference, node))
 
 
+def matches_node_selector(selector: NodeSelectorSpec | None, node: Node) -> bool:
+    """Return whether a node matches any term of a selector. None selects all nodes."""
+    return selector is None or any(
+        _matches_term(term, node) for term in selector.node_selector_terms or ()
+    )
+
+
 def sum_container_requests(pod: Pod) -> dict[str, int]:
     """Return the sum of the CPU, memory and GPU requests of a pod's regular containers.
 
@@ -91,9 +99,7 @@ def _matches_required_rules(pod: Pod, node: Node) -> bool:
     if any(labels.get(key) != value for key, value in (pod.spec.node_selector or {}).items()):
         return False
     required = _get_node_affinity(pod).required_during_scheduling_ignored_during_execution
-    return required is None or any(
-        _matches_term(term, node) for term in required.node_selector_terms or ()
-    )
+    return matches_node_selector(required, node)
 
 
 def _matches_term(term: TermSpec, node: Node) -> bool:

@@ -10,6 +10,7 @@ yields to other tasks once, so that tests can expose races.
 Tests can extend the server in these ways:
 
 - `mutators` act as mutating webhooks, and `validators` as quotas and admission policies.
+- `defaulters` change each new object in place, as built-in admission plugins do.
 - `before` and `after` are called around each request, and may delay it or raise. An exception from
   `after` simulates a request that took effect but whose response was lost.
 - `break_watches`, `end_watches`, `compact`, `stop` and `start` inject faults.
@@ -41,7 +42,7 @@ from mcs.ports import (
 )
 from mcs.testing.api_server import Json, object_rules, pod_rules
 from mcs.testing.api_server.patches import apply_json_patch_in_place, patched
-from mcs.testing.api_server.registry import ApiWriteHandler, Request
+from mcs.testing.api_server.registry import ApiWriteHandler, Request, key_of
 from mcs.testing.api_server.selectors import selector
 from mcs.testing.api_server.store import Store, Watcher
 
@@ -75,6 +76,7 @@ class MemoryCluster:
         self._store = Store(history)
         self._registry = ApiWriteHandler(self._store, clock, random or Random(name))  # noqa: S311 (no secrets)
         self.validators = self._registry.validators
+        self.defaulters = self._registry.defaulters
         self.observers = self._store.observers
         self._stopped = False
         for namespace in _INITIAL_NAMESPACES:
@@ -135,6 +137,11 @@ class MemoryCluster:
     def objects(self, kind: Kind[Any]) -> list[Json]:
         """Return the stored manifests of a kind, which the caller must not modify."""
         return [entry.manifest for _, entry in self._store.all(kind.path())]
+
+    def find(self, kind: Kind[Any], name: str, namespace: str = "") -> Json | None:
+        """Return a stored manifest, which the caller must not modify, or None if it is missing."""
+        entry = self._store.get(key_of(kind, namespace, name))
+        return None if entry is None else entry.manifest
 
     # The following methods implement the `ports.Cluster` interface.
 
@@ -225,6 +232,7 @@ class MemoryCluster:
         namespace: str = "",
         subresource: str = "",
         type: Patch = Patch.MERGE,
+        dry_run: bool = False,
     ) -> T:
         """Patch an object, its status, or a pod's resources or ephemeral containers."""
         async with self._serve(Request("patch", kind, namespace, name, subresource)):
@@ -241,6 +249,8 @@ class MemoryCluster:
                 pod_rules.check_update(old.manifest, new)
                 pod_rules.check_status(old.manifest, new)
             self._registry.validate(Request("patch", kind, namespace, name, subresource, new))
+            if dry_run:
+                return _decode(kind, msgspec.json.encode(new))
             return _decode(kind, self._registry.update(kind, old, new).data)
 
     async def delete(

@@ -21,7 +21,9 @@ SUFFIX: Final = 5
 # The characters of `generateName` suffixes. Vowels are left out so that no words are formed.
 ALPHABET: Final = "bcdfghjklmnpqrstvwxz2456789"
 WITH_CONTENT: Final = frozenset({"ConfigMap", "Secret", "ResourceClaimTemplate"})
-WITH_STATUS: Final = frozenset({"Pod", "Node", "Namespace"})
+WITH_STATUS: Final = frozenset(
+    {"Pod", "Node", "Namespace", "PersistentVolume", "PersistentVolumeClaim"}
+)
 _SYSTEM_FIELDS: Final = (
     "uid",
     "creationTimestamp",

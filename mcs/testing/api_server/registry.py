@@ -37,6 +37,7 @@ class ApiWriteHandler:
 
     def __init__(self, store: Store, clock: Clock, random: Random) -> None:
         self.validators: list[Validator] = []
+        self.defaulters: list[Callable[[Json], None]] = []
         self.read_cached: Callable[[Json], Json] = lambda stored: stored
         self._store = store
         self._clock = clock
@@ -87,6 +88,8 @@ class ApiWriteHandler:
         body = {**body, "apiVersion": kind.api, "kind": kind.name, "metadata": metadata}
         if kind.name == "Secret":
             body = {"type": "Opaque", **body}
+        for set_defaults in self.defaulters:
+            set_defaults(body)
         return pod_rules.with_defaults(body) if kind is PODS else body
 
     def add(self, kind: Kind[Any], body: Json, *, dry_run: bool = False) -> StoredObject:

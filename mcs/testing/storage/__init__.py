@@ -1,0 +1,1 @@
+"""The parts of Kubernetes that provision, bind, expand and delete volumes, for `MemoryCluster`."""
