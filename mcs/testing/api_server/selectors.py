@@ -27,6 +27,7 @@ _FIELDS: Final[Mapping[str, Mapping[str, tuple[str, str]]]] = {
     },
     "Event": {
         "involvedObject.kind": ("involvedObject", "kind"),
+        "involvedObject.uid": ("involvedObject", "uid"),
         "reason": ("reason", ""),
         "source": ("source", "component"),
     },
