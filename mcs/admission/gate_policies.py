@@ -17,6 +17,7 @@ from mcs.admission.policies import (
     build_admission_policy,
     build_cel_annotation_value,
     build_cel_has_annotation,
+    build_cel_is_administrator,
     build_cel_is_gated,
     build_cel_is_marked_proxy,
     build_cel_is_ungated_proxy,
@@ -34,12 +35,7 @@ _NOT_DELETED: Final = "!has(oldObject.metadata.deletionTimestamp)"
 _GATE_REMOVED: Final = (
     f"{_NOT_DELETED} && {build_cel_is_gated('oldObject')} && !{build_cel_is_gated('object')}"
 )
-# This CEL expression is true if the requesting user is allowed to delete the gate policy. Such a
-# user counts as an administrator, because they could bypass the policy by deleting it.
-_IS_ADMINISTRATOR: Final = (
-    "authorizer.group('admissionregistration.k8s.io').resource('validatingadmissionpolicies')"
-    f".name({quote_cel(GATE_POLICY)}).check('delete').allowed()"
-)
+_IS_ADMINISTRATOR: Final = build_cel_is_administrator(GATE_POLICY)
 
 
 def build_gate_policy(agent_user: str, keys: Keys) -> Json:

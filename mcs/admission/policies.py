@@ -275,6 +275,14 @@ def build_cel_is_elected(metadata: str, keys: Keys) -> str:
     )
 
 
+def build_cel_is_administrator(policy: str) -> str:
+    """Return CEL that is true if the requesting user could bypass a policy by deleting it."""
+    return (
+        "authorizer.group('admissionregistration.k8s.io').resource('validatingadmissionpolicies')"
+        f".name({quote_cel(policy)}).check('delete').allowed()"
+    )
+
+
 def build_cel_label_value(variable: str, key: str) -> str:
     """Return a CEL expression for a label's value, which is empty if the label is missing."""
     return f"{variable}.metadata.?labels[?{quote_cel(key)}].orValue('')"

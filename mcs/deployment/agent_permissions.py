@@ -22,6 +22,7 @@ from mcs.deployment.permissions import (
     PermissionScope,
 )
 from mcs.deployment.relay_permissions import AGENT_RELAY_PERMISSIONS, CILIUM_PERMISSION
+from mcs.deployment.volume_permissions import VOLUME_PERMISSIONS
 from mcs.kubernetes.cluster_labels import CLUSTER_PROPERTY_KINDS
 from mcs.kubernetes.kinds import CLAIMS, ROLES, SERVICE_ACCOUNTS
 from mcs.kubernetes.nodes.karpenter_pools import KARPENTER_POOLS
@@ -95,7 +96,7 @@ PERMISSIONS: Final = (
         PermissionScope.CLUSTER,
         ["events"],
         ["create"],
-        "record Events that explain what happens to a pod, or why mcs does not manage it",
+        "record Events that explain what happens to a pod or claim, or why mcs does not manage it",
         "mcs-agent-events",
     ),
     Permission(
@@ -110,7 +111,7 @@ PERMISSIONS: Final = (
         PermissionScope.CLUSTER,
         ["events"],
         _WATCH,
-        "learn which pods an autoscaler adds a node for, and forward Events about delegates",
+        "learn which pods an autoscaler adds a node for, and forward Events to sources",
     ),
     Permission(
         PermissionScope.CLUSTER, ["nodes"], ["get", *_WATCH], "report the capacity of nodes"
@@ -307,13 +308,6 @@ PERMISSIONS: Final = (
         "create EndpointSlices that contain a pod's address on OpenShift",
         group=ENDPOINT_SLICES.group,
     ),
-    Permission(
-        PermissionScope.OPTED_IN,
-        ["persistentvolumeclaims"],
-        ["get"],
-        "report that a pod refers to a missing claim",
-        roles=[SOURCE],
-    ),
     *(
         Permission(
             PermissionScope.OPTED_IN,
@@ -491,6 +485,7 @@ def list_agent_permissions(keys: Keys) -> tuple[Permission, ...]:
     return (
         *PERMISSIONS,
         *AGENT_RELAY_PERMISSIONS,
+        *VOLUME_PERMISSIONS,
         *NAMESPACE_PERMISSIONS,
         for_delegate_sets,
         for_policy,

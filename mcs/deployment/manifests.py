@@ -13,6 +13,10 @@ from mcs.admission.agent_policies import (
     build_agent_policies,
     build_stand_in_image_policy,
 )
+from mcs.admission.agent_volume_policies import (
+    build_agent_claims_policy,
+    build_agent_volumes_policy,
+)
 from mcs.admission.annotation_policies import (
     ANNOTATIONS_POLICY,
     BINDINGS_POLICY,
@@ -20,6 +24,7 @@ from mcs.admission.annotation_policies import (
     build_pod_binding_admission_policy,
 )
 from mcs.admission.change_policy import CHANGES_POLICY, build_unsupported_changes_policy
+from mcs.admission.claim_policies import build_claim_hold_policy, build_guest_claims_policy
 from mcs.admission.fallback_policy import (
     build_fallback_policy,
     build_namespace_fallback_policy,
@@ -156,6 +161,8 @@ def build_agent_objects(
             else []
         ),
         *relay_objects,
+        # These policies come first, so that an upgrade never grants unrestricted access to volumes.
+        *_build_volume_policies(namespace, keys, roles),
         *build_agent_rbac(namespace, keys, [*roles, RELAY] if relay else roles),
         build_service(AGENT_APP, namespace, {"webhook": (443, WEBHOOK_PORT)}),
         *_select_policies(
@@ -288,7 +295,7 @@ def _select_policies(policies: list[Json], roles: Sequence[str]) -> list[Json]:
 
 def _build_policies(namespace: str, keys: Keys, stand_in_image: str | None) -> list[Json]:
     """Build the admission policies and their bindings."""
-    user = f"system:serviceaccount:{namespace}:{AGENT_APP}"
+    user = _format_agent_user(namespace)
     return [
         build_proxy_namespace_policy(),
         build_policy_binding(PROXIES_POLICY),
@@ -320,6 +327,21 @@ def _build_policies(namespace: str, keys: Keys, stand_in_image: str | None) -> l
         ),
         *build_namespace_policies(user, keys),
     ]
+
+
+def _build_volume_policies(namespace: str, keys: Keys, roles: Sequence[str]) -> list[Json]:
+    """Build the admission policies for claims and volumes, and their bindings."""
+    user, source, target = _format_agent_user(namespace), SOURCE in roles, TARGET in roles
+    return [
+        *(build_claim_hold_policy(user, keys) if source else []),
+        *(build_agent_volumes_policy(user, keys) if source else []),
+        *(build_guest_claims_policy(user, keys) if target else []),
+        *build_agent_claims_policy(namespace, user, keys, source=source, target=target),
+    ]
+
+
+def _format_agent_user(namespace: str) -> str:
+    return f"system:serviceaccount:{namespace}:{AGENT_APP}"
 
 
 class _Dumper(yaml.SafeDumper):

@@ -1,5 +1,267 @@
 {{- /* `make chart` writes this file. */}}
 {{- if .Values.agent.enabled }}
+{{- if has "source" .Values.agent.roles }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-claim-hold
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [persistentvolumeclaims, persistentvolumeclaims/status]
+      scope: Namespaced
+  matchConditions:
+  - name: is-held
+    expression: (object != null && (object.metadata.?labels[?'{{ .Values.domain }}/claim-hold'].hasValue()
+      || ('{{ .Values.domain }}/claim-hold' in object.metadata.?finalizers.orValue([])))) || (oldObject
+      != null && (oldObject.metadata.?labels[?'{{ .Values.domain }}/claim-hold'].hasValue() || ('{{ .Values.domain }}/claim-hold'
+      in oldObject.metadata.?finalizers.orValue([]))))
+  variables:
+  - name: wasHeld
+    expression: oldObject != null && oldObject.metadata.?labels[?'{{ .Values.domain }}/claim-hold'].hasValue()
+  validations:
+  - expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+      || (oldObject != null && !(object.metadata.?labels[?'{{ .Values.domain }}/claim-hold'] != oldObject.metadata.?labels[?'{{ .Values.domain }}/claim-hold'])
+      && !(object.metadata.?labels[?'{{ .Values.domain }}/volume-cluster'] != oldObject.metadata.?labels[?'{{ .Values.domain }}/volume-cluster'])
+      && (('{{ .Values.domain }}/claim-hold' in object.metadata.?finalizers.orValue([])) == ('{{ .Values.domain }}/claim-hold'
+      in oldObject.metadata.?finalizers.orValue([])) || (has(dyn(oldObject).metadata.deletionTimestamp)
+      && authorizer.group('admissionregistration.k8s.io').resource('validatingadmissionpolicies').name('mcs-claim-hold').check('delete').allowed())))
+    message: only mcs writes the label and the finalizer {{ .Values.domain }}/claim-hold and the label {{ .Values.domain }}/volume-cluster
+      of a claim that is getting a volume in another cluster. Leave them unchanged on an existing claim,
+      and remove them from the manifest of a new claim. If mcs is gone, a cluster administrator can delete
+      the claim and then remove the finalizer
+    reason: Forbidden
+  - expression: '!object.metadata.?labels[?''{{ .Values.domain }}/claim-hold''].hasValue() || ((!object.metadata.?annotations[?''volume.kubernetes.io/selected-node''].hasValue()
+      || (variables.wasHeld && !(object.metadata.?annotations[?''volume.kubernetes.io/selected-node'']
+      != oldObject.metadata.?annotations[?''volume.kubernetes.io/selected-node'']))) && (!object.metadata.?annotations[?''volume.kubernetes.io/storage-provisioner''].hasValue()
+      || (variables.wasHeld && !(object.metadata.?annotations[?''volume.kubernetes.io/storage-provisioner'']
+      != oldObject.metadata.?annotations[?''volume.kubernetes.io/storage-provisioner'']))) && (!object.metadata.?annotations[?''volume.beta.kubernetes.io/storage-provisioner''].hasValue()
+      || (variables.wasHeld && !(object.metadata.?annotations[?''volume.beta.kubernetes.io/storage-provisioner'']
+      != oldObject.metadata.?annotations[?''volume.beta.kubernetes.io/storage-provisioner'']))) && (!has(object.spec.volumeName)
+      || object.spec.?volumeName.orValue('''') == ''mcs-'' + dyn(object).metadata.uid || (variables.wasHeld
+      && object.spec.?volumeName == oldObject.spec.?volumeName)))'
+    message: this claim cannot get a volume here, because it is getting a volume in the cluster that its
+      label {{ .Values.domain }}/volume-cluster names. Its pods must run in that cluster
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-claim-hold
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  policyName: mcs-claim-hold
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-volumes
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE, DELETE]
+      resources: [persistentvolumes]
+      scope: Cluster
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: request.operation != 'CREATE' || (object.spec.?csi.?driver.orValue('') == 'placeholder.multicluster-scheduler'
+      && dyn(object.spec.csi).all(k, k in ['driver', 'volumeHandle']) && size(object.spec.?claimRef.?uid.orValue(''))
+      == 36 && object.metadata.name == 'mcs-' + object.spec.claimRef.uid && size(object.spec.csi.volumeHandle.split('/'))
+      == 4 && object.spec.csi.volumeHandle.split('/')[1] == dyn(object.spec.claimRef)[?'namespace'].orValue('')
+      && object.spec.csi.volumeHandle.split('/')[2].endsWith('-' + object.spec.claimRef.uid) && has(object.spec.nodeAffinity)
+      && object.spec.nodeAffinity.required.nodeSelectorTerms.all(t, t.?matchExpressions.orValue([]).exists(e,
+      e.key == '{{ .Values.domain }}/volume-cluster' && e.operator == 'In')) && !has(dyn(object).metadata.ownerReferences))
+    message: the agent of mcs may create only placeholder volumes, each for the guest claim of its own
+      claim
+    reason: Forbidden
+  - expression: request.operation != 'UPDATE' || (oldObject.spec.?csi.?driver.orValue('') == 'placeholder.multicluster-scheduler'
+      && dyn(object).?metadata.?labels == dyn(oldObject).?metadata.?labels && dyn(object).?metadata.?annotations
+      == dyn(oldObject).?metadata.?annotations && object.metadata.?finalizers.orValue([]) == oldObject.metadata.?finalizers.orValue([])
+      && dyn(object).metadata.?ownerReferences == dyn(oldObject).metadata.?ownerReferences && [dyn(object).?spec,
+      dyn(oldObject).?spec].all(m, m.orValue({}).all(k, k in ['capacity'] || dyn(object).?spec[?k] ==
+      dyn(oldObject).?spec[?k])))
+    message: the agent of mcs may change only the capacity of placeholder volumes
+    reason: Forbidden
+  - expression: request.operation != 'DELETE' || (oldObject.spec.?csi.?driver.orValue('') == 'placeholder.multicluster-scheduler'
+      && oldObject.status.?phase.orValue('') == 'Released' && oldObject.spec.persistentVolumeReclaimPolicy
+      == 'Delete')
+    message: the agent of mcs may delete only Released placeholder volumes with the reclaim policy Delete
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-volumes
+spec:
+  policyName: mcs-agent-volumes
+  validationActions: [Deny]
+{{- end }}
+{{- if has "target" .Values.agent.roles }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-guest-claims
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: '{{ .Values.domain }}/guest'
+        operator: Exists
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [persistentvolumeclaims, persistentvolumeclaims/status]
+      scope: Namespaced
+  matchConditions:
+  - name: set-by-others
+    expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+      && object.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('') != '' && (oldObject == null
+      || object.metadata.?labels[?'{{ .Values.domain }}/guest'] != oldObject.metadata.?labels[?'{{ .Values.domain }}/guest'])
+  variables: []
+  validations:
+  - expression: object.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('') == 'used'
+    message: set the label {{ .Values.domain }}/guest to used, or remove it. With any other value, mcs could
+      treat this claim as empty and delete it
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-guest-claims
+spec:
+  policyName: mcs-guest-claims
+  validationActions: [Deny]
+{{- end }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-claims
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE, DELETE]
+      resources: [persistentvolumeclaims, persistentvolumeclaims/status]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: request.operation != 'CREATE' || (request.namespace != '{{ .Release.Namespace }}' && object.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('')
+      != '' && object.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('') != '' && object.metadata.name.startsWith('mcs-'
+      + object.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('') + '-') && object.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('')
+      == 'created' && namespaceObject.metadata.?labels[?'multicluster-scheduler'].orValue('') == 'enabled'
+      && ['ALL', string(object.metadata.?labels[?'{{ .Values.domain }}/source'].orValue(''))].exists(c,
+      namespaceObject.metadata.?labels[?('from.multicluster-scheduler/' + c)].orValue('') == 'enabled')
+      && dyn(object.spec).all(k, k in ['accessModes', 'resources', 'storageClassName', 'volumeMode'])
+      && object.spec.?storageClassName.orValue('') != '' && !has(dyn(object).metadata.ownerReferences))
+    message: the agent of mcs may create only empty guest claims that have a StorageClass, in namespaces
+      that are open to their source
+    reason: Forbidden
+  - expression: request.operation != 'UPDATE' || (!(oldObject.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('')
+      != '' && oldObject.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('') != '' && oldObject.metadata.name.startsWith('mcs-'
+      + oldObject.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('') + '-')) || (request.?subResource.orValue('')
+      == '' && (object.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('') == oldObject.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('')
+      || (oldObject.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('') == 'created' && object.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('')
+      in ['open', 'abandoned']) || (oldObject.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('')
+      == 'open' && object.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('') in ['used', 'abandoned']))
+      && [dyn(object).?metadata.?labels, dyn(oldObject).?metadata.?labels].all(m, m.orValue({}).all(k,
+      k in ['{{ .Values.domain }}/guest'] || dyn(object).?metadata.?labels[?k] == dyn(oldObject).?metadata.?labels[?k]))
+      && [dyn(object).?metadata.?annotations, dyn(oldObject).?metadata.?annotations].all(m, m.orValue({}).all(k,
+      k in ['{{ .Values.domain }}/mounted-by'] || dyn(object).?metadata.?annotations[?k] == dyn(oldObject).?metadata.?annotations[?k]))
+      && object.metadata.?finalizers.orValue([]) == oldObject.metadata.?finalizers.orValue([]) && dyn(object).metadata.?ownerReferences
+      == dyn(oldObject).metadata.?ownerReferences && [dyn(object).?spec, dyn(oldObject).?spec].all(m,
+      m.orValue({}).all(k, k in ['resources'] || dyn(object).?spec[?k] == dyn(oldObject).?spec[?k]))))
+    message: the agent of mcs may only resize a guest claim and advance its state
+    reason: Forbidden
+  - expression: 'request.operation != ''UPDATE'' || ((oldObject.metadata.?labels[?''{{ .Values.domain }}/guest''].orValue('''')
+      != '''' && oldObject.metadata.?labels[?''{{ .Values.domain }}/source''].orValue('''') != '''' && oldObject.metadata.name.startsWith(''mcs-''
+      + oldObject.metadata.?labels[?''{{ .Values.domain }}/source''].orValue('''') + ''-'')) || (request.dryRun
+      && object.metadata.?annotations[?''volume.kubernetes.io/selected-node''].hasValue()) || (request.?subResource.orValue('''')
+      == ''status'' ? (oldObject.spec.?volumeName.orValue('''').startsWith(''mcs-'') && dyn(object).?metadata.?labels
+      == dyn(oldObject).?metadata.?labels && dyn(object).?metadata.?annotations == dyn(oldObject).?metadata.?annotations
+      && object.metadata.?finalizers.orValue([]) == oldObject.metadata.?finalizers.orValue([]) && dyn(object).metadata.?ownerReferences
+      == dyn(oldObject).metadata.?ownerReferences) : ((!((object.metadata.?labels[?''{{ .Values.domain }}/claim-hold''].hasValue()
+      && (object.metadata.?labels[?''{{ .Values.domain }}/claim-hold''] != oldObject.metadata.?labels[?''{{ .Values.domain }}/claim-hold'']
+      || object.metadata.?labels[?''{{ .Values.domain }}/volume-cluster''] != oldObject.metadata.?labels[?''{{ .Values.domain }}/volume-cluster'']))
+      || ((''{{ .Values.domain }}/claim-hold'' in object.metadata.?finalizers.orValue([])) && !(''{{ .Values.domain }}/claim-hold''
+      in oldObject.metadata.?finalizers.orValue([])))) || (namespaceObject.metadata.?labels[?''multicluster-scheduler''].orValue('''')
+      == ''enabled'' && [''ALL'', string(object.metadata.?labels[?''{{ .Values.domain }}/volume-cluster''].orValue(''''))].exists(c,
+      namespaceObject.metadata.?labels[?(''volumes.multicluster-scheduler/'' + c)].orValue('''') == ''enabled'')))
+      && [dyn(object).?metadata.?labels, dyn(oldObject).?metadata.?labels].all(m, m.orValue({}).all(k,
+      k in [''{{ .Values.domain }}/claim-hold'', ''{{ .Values.domain }}/volume-cluster''] || dyn(object).?metadata.?labels[?k]
+      == dyn(oldObject).?metadata.?labels[?k])) && [dyn(object).?metadata.?annotations, dyn(oldObject).?metadata.?annotations].all(m,
+      m.orValue({}).all(k, k in [''{{ .Values.domain }}/abandoned-guest''] || dyn(object).?metadata.?annotations[?k]
+      == dyn(oldObject).?metadata.?annotations[?k])) && object.metadata.?finalizers.orValue([]).filter(f,
+      !(f in [''{{ .Values.domain }}/claim-hold''])) == oldObject.metadata.?finalizers.orValue([]).filter(f,
+      !(f in [''{{ .Values.domain }}/claim-hold''])) && dyn(object).metadata.?ownerReferences == dyn(oldObject).metadata.?ownerReferences
+      && [dyn(object).?spec, dyn(oldObject).?spec].all(m, m.orValue({}).all(k, k in [''volumeName''] ||
+      dyn(object).?spec[?k] == dyn(oldObject).?spec[?k])) && (object.spec.?volumeName == oldObject.spec.?volumeName
+      || object.spec.?volumeName.orValue('''') == ''mcs-'' + dyn(object).metadata.uid))))'
+    message: the agent of mcs may only hold a claim for a target that a volumes.multicluster-scheduler/
+      label of its namespace allows, release the claim, bind it to its placeholder, and then write its
+      status
+    reason: Forbidden
+  - expression: request.operation != 'DELETE' || (oldObject.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('')
+      != '' && oldObject.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('') != '' && oldObject.metadata.name.startsWith('mcs-'
+      + oldObject.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('') + '-'))
+    message: the agent of mcs may delete only guest claims
+    reason: Forbidden
+  {{- if not (has "source" .Values.agent.roles) }}
+  - expression: request.operation != 'UPDATE' || (oldObject.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('')
+      != '' && oldObject.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('') != '' && oldObject.metadata.name.startsWith('mcs-'
+      + oldObject.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('') + '-'))
+    message: the agent of mcs may change only guest claims
+    reason: Forbidden
+  {{- end }}
+  {{- if not (has "target" .Values.agent.roles) }}
+  - expression: request.operation != 'UPDATE' || (!(oldObject.metadata.?labels[?'{{ .Values.domain }}/guest'].orValue('')
+      != '' && oldObject.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('') != '' && oldObject.metadata.name.startsWith('mcs-'
+      + oldObject.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('') + '-')))
+    message: the agent of mcs may not change guest claims
+    reason: Forbidden
+  {{- end }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-claims
+spec:
+  policyName: mcs-agent-claims
+  validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -188,7 +188,24 @@ rules:
   resources: [endpointslices]
   verbs: [watch, list]
 {{- end }}
+- apiGroups: ['']
+  resources: [persistentvolumeclaims, persistentvolumes]
+  verbs: [get, list, watch]
+- apiGroups: [storage.k8s.io]
+  resources: [storageclasses]
+  verbs: [get, list, watch]
+{{- if has "source" .Values.agent.roles }}
+- apiGroups: ['']
+  resources: [persistentvolumeclaims, persistentvolumeclaims/status]
+  verbs: [patch]
+- apiGroups: ['']
+  resources: [persistentvolumes]
+  verbs: [create, patch, delete]
+{{- end }}
 {{- if has "target" .Values.agent.roles }}
+- apiGroups: ['']
+  resources: [persistentvolumeclaims]
+  verbs: [create, patch, delete]
 - apiGroups: ['']
   resources: [namespaces]
   verbs: [create, delete]
@@ -258,9 +275,6 @@ rules:
   resources: [endpointslices/restricted]
   verbs: [create]
 {{- if has "source" .Values.agent.roles }}
-- apiGroups: ['']
-  resources: [persistentvolumeclaims]
-  verbs: [get]
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get]
