@@ -92,9 +92,13 @@ class AgentContext:
         self.placements = PlacementLedger.for_target(log, self.name) if is_target else None
         self.objects = ReferencedObjectInformer(self.cluster, clock, self.keys)
         self.storage = StorageInformer(self.name, self.cluster, clock, self.keys)
-        self.observer = ClusterObserver(
+        self.observer = self._create_observer()
+
+    def _create_observer(self) -> ClusterObserver:
+        publisher, settings = self.publisher, self.settings
+        return ClusterObserver(
             publisher,
-            clock,
+            self.clock,
             self.keys,
             self.nodes,
             self.pods,
@@ -103,7 +107,7 @@ class AgentContext:
             source=SOURCE in settings.roles,
             relay=settings.relay,
             placements=self.placements,
-            objects=self.objects if is_target else None,
+            objects=self.objects if TARGET in settings.roles else None,
             storage=StorageReporter(
                 publisher, self.storage, self.namespaces, self.keys, settings.roles
             ),

@@ -37,6 +37,10 @@ from mcs.agent.virtual_nodes.kubelet_authorization import KubeletAuthorizer
 from mcs.agent.virtual_nodes.kubelet_servers import KubeletServers
 from mcs.agent.virtual_nodes.queue_quotas import QueueQuotaController
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
+from mcs.agent.volumes.claim_responder import ClaimResponder
+from mcs.agent.volumes.messages import CLAIMS_TOPIC
+from mcs.agent.volumes.placeholders import PlaceholderController
+from mcs.agent.volumes.reclaimer import VolumeReclaimer
 from mcs.agent.webhook.identity import fetch_own_username
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.settings import SOURCE, TARGET
@@ -55,7 +59,7 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     """Run the controllers that manage the proxies of this source.
 
     They bind, update, evict and release proxies. They also send targets the pod manifests, and the
-    ConfigMaps, Secrets and Services that the pods use.
+    ConfigMaps, Secrets, Services and claims that the pods use.
     """
     feedback = ProxyFeedbackController(context)
     originals = CopyRequestHandler(context, feedback.ledger)
@@ -72,6 +76,9 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     gangs = GangEvictor(context, feedback.ledger, feedback.ready)
     groups = GroupStateReporter(context, feedback.ledger, feedback.ready)
     warner = ClosedServiceWarner(context, feedback.ledger, feedback.ready)
+    claims = ClaimResponder(context, feedback.ledger, feedback.ready)
+    placeholders = PlaceholderController(context)
+    feedback.subscribe(placeholders.on_ledger_changed)
     feedback.subscribe(warner.on_ledger_changed)
     feedback.subscribe(manifests.on_ledger_changed)
     feedback.subscribe(gangs.on_ledger_changed)
@@ -83,6 +90,8 @@ async def run_proxy_controllers(context: AgentContext) -> None:
         tasks.create_task(gangs.run())
         tasks.create_task(groups.run())
         tasks.create_task(warner.run())
+        tasks.create_task(placeholders.run())
+        tasks.create_task(context.sealed.answer(CLAIMS_TOPIC, claims.handle_request))
         tasks.create_task(context.sealed.answer(TOPIC, originals.handle_request))
         tasks.create_task(context.sealed.answer(TOKENS_TOPIC, tokens.handle_request))
         tasks.create_task(context.sealed.answer(MANIFESTS_TOPIC, manifests.handle_request))
@@ -121,6 +130,7 @@ CONTROLLERS: Final[tuple[tuple[str, Controller], ...]] = (
     (TARGET, lambda context: PodStreamServer(context).run()),
     (TARGET, lambda context: PodMetricsResponder(context).run()),
     (SOURCE, run_proxy_controllers),
+    (SOURCE, lambda context: VolumeReclaimer(context).run()),
     (SOURCE, run_virtual_node_controllers),
 )
 """All controllers, each paired with the cluster role that requires it."""

@@ -47,7 +47,7 @@ _logger = logging.getLogger(__name__)
 
 
 class QueuedKubernetesEvent(msgspec.Struct, frozen=True, kw_only=True):
-    """A queued Kubernetes Event about one pod.
+    """A queued Kubernetes Event about a pod, or about another `kind` of object such as a claim.
 
     Attributes:
         at_s: When the event happened, in Unix seconds.
@@ -59,6 +59,7 @@ class QueuedKubernetesEvent(msgspec.Struct, frozen=True, kw_only=True):
     notice: ProxyNotice
     at_s: float
     due_s: float = 0.0
+    kind: str = "Pod"
 
 
 class EventRecorder:
@@ -79,14 +80,18 @@ class EventRecorder:
         self._warnings = asyncio.Queue[QueuedKubernetesEvent](MAX_QUEUED)
         self._normal = asyncio.Queue[QueuedKubernetesEvent](MAX_QUEUED)
 
-    def record(self, pod: PodKey, uid: str, notice: ProxyNotice, *, at_s: float) -> None:
+    def record(
+        self, pod: PodKey, uid: str, notice: ProxyNotice, *, at_s: float, kind: str = "Pod"
+    ) -> None:
         """Queue an Event about something that happened at the Unix time `at_s`."""
         queue = self._warnings if notice.type == "Warning" else self._normal
         if queue.full():
             COUNTERS["events_dropped", "queue full"] += 1
             _log(logging.DEBUG, "dropped", queue.get_nowait(), ": queue full")
         due_s = self._clock.monotonic() + (DELAY_S if queue is self._normal else 0.0)
-        event = QueuedKubernetesEvent(pod=pod, uid=uid, notice=notice, at_s=at_s, due_s=due_s)
+        event = QueuedKubernetesEvent(
+            pod=pod, uid=uid, notice=notice, at_s=at_s, due_s=due_s, kind=kind
+        )
         queue.put_nowait(event)
 
     def warn(self, pod: Pod, reason: str, message: str) -> None:
@@ -165,7 +170,7 @@ def build_event_manifest(event: QueuedKubernetesEvent, name: str) -> Manifest:
         },
         "involvedObject": {
             "apiVersion": "v1",
-            "kind": "Pod",
+            "kind": event.kind,
             "namespace": event.pod.namespace,
             "name": event.pod.name,
             "uid": event.uid,

@@ -30,6 +30,7 @@ from mcs.agent.identity.token_controller import DelegateTokenController
 from mcs.agent.peers.manifests import SourcePodManifestFetcher, build_delegate
 from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.agent.source_services.controller import SourceServiceController
+from mcs.agent.volumes.target import GuestClaimControllers
 from mcs.errors import (
     AlreadyExists,
     BadManifest,
@@ -43,6 +44,7 @@ from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.cluster_labels import remove_satisfied_requirements, requires_any_label
 from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata, Namespace, Pod
+from mcs.kubernetes.objects.dependencies import CLAIM, find_object_references
 from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.kubernetes.pod_state import UNDECIDED_STATES, find_local_placement, get_pod_state
 from mcs.kubernetes.pods.implied_tolerations import decode_user_pod_sent_to_target
@@ -171,7 +173,7 @@ class DelegateCreator:
     """The part of the executor that creates delegates and follows up on unanswered requests.
 
     The executor runs the background tasks of `manifests`, `copies`, `tokens`, `services`,
-    `sets` and `created_namespaces`.
+    `guests`, `sets` and `created_namespaces`.
     """
 
     def __init__(self, context: AgentContext) -> None:
@@ -180,6 +182,7 @@ class DelegateCreator:
         self.copies = CopyController(context)
         self.tokens = DelegateTokenController(context)
         self.services = SourceServiceController(context)
+        self.guests = GuestClaimControllers(context)
         self.sets = DelegateSetController(context)
         self.created_namespaces = CreatedNamespaceController(context)
         self.limits = SourceLimitGuard(context)
@@ -235,6 +238,8 @@ class DelegateCreator:
             reason = f"waiting for the aliases of the Services of cluster {placement.source}"
             retry_s = REPORT_AFTER_S if delay.is_notified else BLOCKED_RETRY_S / 2
             return DelegateCreationBlocker(reason, retry_s, delay.problem)
+        if placement.claims and (obstacle := self._mount_guests(placement, spec)) is not None:
+            return obstacle
         warning = await prefer_cloud_role_of_target(self._cluster, placement, spec, text)
         await add_pull_secrets_of_target(self._cluster, placement, spec, text)
         prefer_ids_of_target(spec, text, namespace)
@@ -249,6 +254,19 @@ class DelegateCreator:
                 return outcome
             _log_refused_steering(placement, outcome.message)
         return await self._admit_and_send(placement, manifest, warning)
+
+    def _mount_guests(self, placement: Placement, spec: Json) -> CreationOutcome | None:
+        """Replace the claims in `spec` with their guest claims, or return why that has to wait."""
+        progress = self.guests.creator.prepare(placement)
+        if progress.rejection is not None:
+            return self._reject(placement, progress.rejection)
+        if progress.list_unprepared_claims():
+            reason = f"waiting for its claims from cluster {placement.source}"
+            return DelegateCreationBlocker(reason, REPORT_AFTER_S, progress.error)
+        for parent, field, dependency in find_object_references(spec):
+            if dependency.kind == CLAIM and dependency.name in progress.guests:
+                parent[field] = progress.guests[dependency.name]
+        return None
 
     async def _admit_and_send(
         self, placement: Placement, manifest: Json, cloud_warning: str

@@ -140,6 +140,7 @@ class PlacementExecutor:
             tasks.create_task(self._creator.copies.run())
             tasks.create_task(self._creator.tokens.run())
             tasks.create_task(self._creator.services.run(self._queue.add))
+            tasks.create_task(self._creator.guests.run(self._queue.add))
             tasks.create_task(self._sets.run())
             tasks.create_task(self._creator.created_namespaces.run())
             tasks.create_task(self._stalls.run(self._list_begun_creations))
@@ -390,6 +391,7 @@ class PlacementExecutor:
         self._sets.forget(placement.id)
         self._creator.copies.forget(placement.id)
         self._creator.tokens.forget(placement.id)
+        self._creator.guests.creator.forget(placement.id)
         self._seen_deleted.discard(placement.id)
         # `_on_pod` normally removes this entry when the watch reports the pod's deletion. If that
         # watch event arrived before the response to the delete request, the entry was added

@@ -53,6 +53,9 @@ async def check_referenced_objects(
     ):
         if dependency.kind in CLASS_KINDS or dependency.kind in COPIED_KINDS:
             continue
+        # The delegate mounts a guest claim instead, whose owner is checked when it is prepared.
+        if dependency.kind == CLAIM and dependency.name in placement.claims:
+            continue
         kind, item = _KINDS.get(dependency.kind), None
         if kind is None:
             message = (
