@@ -58,6 +58,11 @@ _REMEDIES: Final = {
     ),
     Exclusion.OBJECT_ELSEWHERE: "run the pod there",
     Exclusion.TARGET_NOT_ALLOWED: "run this command in the pod's own cluster",
+    Exclusion.STORAGE_NOT_ALLOWED: "run this command in the pod's own cluster",
+    Exclusion.STORAGE_NOT_OFFERED: (
+        "the class must exist there, and be listed under storage.classes in the TenancyPolicy"
+    ),
+    Exclusion.STORAGE_LIMIT: "delete unused claims, or raise storage.limit in its TenancyPolicy",
     Exclusion.NO_RELAY: "install mcs there with --relay, so that the pod can reach its own cluster",
     Exclusion.NO_SUCH_TARGET: "set the clustername annotation to another cluster in this list",
 }

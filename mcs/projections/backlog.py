@@ -9,7 +9,7 @@ import msgspec
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import GroupVerdict, NodesReleased
 from mcs.events.observations import ProxyObserved
-from mcs.kubernetes.objects.dependencies import select_dependencies_required_in_target
+from mcs.kubernetes.objects.dependencies import CLAIM, select_dependencies_required_in_target
 from mcs.projections.claim_indexes import ClaimUsers
 from mcs.projections.class_reasons import ClassReasons
 from mcs.projections.digest import TableDigest
@@ -112,6 +112,7 @@ class ProxyTable:
         shares_reasons: bool = False,
         share_constraints: bool = False,
         keeps_member_details: bool = False,
+        keeps_claims: bool = False,
     ) -> None:
         """Add or update a proxy from an agent's report, keeping earlier scheduling decisions."""
         proxy = Proxy(
@@ -147,6 +148,9 @@ class ProxyTable:
             _copy_scheduler_fields(previous, proxy)
             if keeps_member_details and not (event.digest or event.problem or event.ended):
                 _copy_member_details(previous, proxy)
+            if keeps_claims and not (event.digest or proxy.needs):
+                # The report of a local pod names no objects, but the pod still pins its claims.
+                proxy.needs = tuple(each for each in previous.needs if each.kind == CLAIM)
             self._constraints.release(previous)
         if share_constraints:
             self._constraints.share(proxy)

@@ -236,6 +236,7 @@ def _observe_proxy(
         shares_reasons=features.shared_reasons,
         share_constraints=active.shared_constraints,
         keeps_member_details=active.group_recovery,
+        keeps_claims=active.volumes,
     )
     if run is not None:
         inherit_gang_failures(state, backlog.proxies[event.uid])

@@ -26,6 +26,12 @@ _REASONS_WITH_SAFE_DETAIL: Final = frozenset(
         Exclusion.POD_TOPOLOGY,
         Exclusion.REMOTE_REPLICA,
         Exclusion.TARGET_NOT_ALLOWED,
+        Exclusion.NODE_AFFINITY,
+        Exclusion.VOLUME_ELSEWHERE,
+        Exclusion.VOLUME_UNAVAILABLE,
+        Exclusion.STORAGE_NOT_ALLOWED,
+        Exclusion.STORAGE_NOT_OFFERED,
+        Exclusion.STORAGE_LIMIT,
     }
 )
 """The exclusion reasons whose detail text is safe to show, because it names no other tenant."""

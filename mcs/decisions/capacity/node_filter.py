@@ -7,7 +7,7 @@ the filters are evaluated for each node.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 import msgspec
@@ -27,6 +27,7 @@ from mcs.quantities import CPU, parse
 _Key = tuple[bool, bool, tuple[Taint, ...], tuple[tuple[str, str], ...], LabelChoices | None]
 NO_NODE: Final = 0
 """The kind number of a row that has no node."""
+_MAX_COMBINED_TERMS: Final = 256
 _MAX_CACHED_LABELS: Final = 256
 _MIN_KINDS_FOR_ARRAYS: Final = 16
 _UNMATCHED_AFFINITY: Final = Excluded(reason=Exclusion.NODE_AFFINITY)
@@ -197,6 +198,21 @@ def add_required_affinity_term(constraints: Constraints, term: NodeSelectorTerm)
         for each in required
     )
     return msgspec.structs.replace(constraints, affinity=tuple(both), preferred=())
+
+
+def intersect_required_affinity(
+    constraints: Constraints, terms: Sequence[NodeSelectorTerm]
+) -> Constraints:
+    """Return the constraints for the nodes that also match one of `terms`.
+
+    The number of terms multiplies with each call. If it would become too large, the constraints
+    stay as they are, and only the target's kube-scheduler applies `terms`.
+    """
+    if len(terms) > 1 and len(terms) * len(constraints.affinity or ()) > _MAX_COMBINED_TERMS:
+        return constraints
+    parts = (add_required_affinity_term(constraints, term) for term in filter(_can_match, terms))
+    affinity = tuple(term for each in parts for term in each.affinity or ())
+    return msgspec.structs.replace(constraints, affinity=affinity)
 
 
 def _can_match(term: NodeSelectorTerm) -> bool:

@@ -17,6 +17,7 @@ from mcs.events.decisions import Excluded, Exclusion
 from mcs.projections.backoff import TargetBackoffKey
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey
 from mcs.projections.membership import ClusterMember
+from mcs.projections.volumes import is_claim_settled, list_following_claims
 
 
 class BackoffConstraint(Constraint):
@@ -34,13 +35,13 @@ class BackoffConstraint(Constraint):
         # A pinned pod ignores the back-off of its namespace, because it cannot run in any other
         # cluster. If the pinned pod starts, that also shows at once that the target works again.
         reasons = _get_backoff_reasons(self.fleet, key.source, key.namespace)
-        if target.name in reasons and not key.pin:
+        if target.name in reasons and not (key.pin or self._is_pinned_by_volume(key)):
             return Excluded(reason=Exclusion.BACKOFF, detail=reasons[target.name])
         return None
 
     def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
         """Return the properties that determine which back-offs apply."""
-        return pods.source, pods.namespace, pods.pin, pods.blocked
+        return pods.source, pods.namespace, pods.pin, pods.blocked, pods.needs
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
         """Return the hints for the namespace's back-offs and objects.
@@ -50,6 +51,10 @@ class BackoffConstraint(Constraint):
         return watch_namespace(pods.key.namespace), Hint(
             _get_backoff_reasons, (pods.key.source, pods.key.namespace)
         )
+
+    def _is_pinned_by_volume(self, pods: EquivalenceKey) -> bool:
+        claims = list_following_claims(self.state, pods)
+        return any(is_claim_settled(self.state, *each) for each in claims.items())
 
 
 _ReasonsByNamespace = dict[tuple[str, str], dict[str, str]]

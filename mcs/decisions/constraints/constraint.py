@@ -21,6 +21,7 @@ from mcs.events.constraints import Requirement
 from mcs.events.decisions import Excluded
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey, VerdictsByCluster
 from mcs.projections.membership import ClusterMember
+from mcs.projections.placement import Placement
 from mcs.projections.state import State
 
 
@@ -118,6 +119,18 @@ class Constraint:
         All classes with the same key share their cached exclusions.
         """
         return pods
+
+    def find_required_cluster(self, pods: EquivalenceClass) -> str:
+        """Return the cluster to which the rule binds the pods for good, or "".
+
+        A stuck pod stays in that cluster, and a member of an inferred group goes there even if its
+        group runs elsewhere. The rule must still exclude the other clusters itself.
+        """
+        return ""
+
+    def list_tied_pods(self, placements: Sequence[Placement]) -> Iterable[str]:
+        """Return the UIDs of the placed pods without which these pods cannot leave their target."""
+        return ()
 
     def adapt(self, pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
         """Return the pods with the requests and node constraints that they have in a cluster.

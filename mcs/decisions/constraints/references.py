@@ -2,7 +2,8 @@
 
 Namespaces, ServiceAccounts and cluster-wide classes, such as PriorityClasses, are equivalent in all
 clusters that have them under the same name. Any other object that mcs does not copy, such as a
-PersistentVolumeClaim, keeps the pod in its source cluster.
+PersistentVolumeClaim, keeps the pod in its source cluster. For the claims that can follow a pod to
+another cluster, see `volumes`.
 
 A target's namespaces, ServiceAccounts and claims are open to its own pods, and to pods from the
 clusters that their labels name. A target can also close a PriorityClass to other clusters.
@@ -14,6 +15,8 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable
 from typing import Final
+
+import msgspec
 
 from mcs.decisions.constraints.consent import get_source_access
 from mcs.decisions.constraints.constraint import Constraint, FleetView, Hint
@@ -27,11 +30,13 @@ from mcs.kubernetes.kinds import ROLES
 from mcs.kubernetes.objects.dependencies import CLAIM, CLASS_KINDS, PRIORITY_CLASS, SERVICE_ACCOUNT
 from mcs.kubernetes.objects.referenced_objects import format_grant_access_command
 from mcs.kubernetes.pods.source_rules import DISPENSABLE_KINDS, can_be_bound_without
+from mcs.projections.claim_indexes import ClaimKey
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey
 from mcs.projections.membership import ClusterMember
 from mcs.projections.objects import NAMESPACE, ReferencedObjects
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.projections.volumes import get_claim, list_following_claims
 
 _IDENTITY_KINDS: Final = frozenset({SERVICE_ACCOUNT, ROLES.name})
 """The kinds of objects that a pod needs in order to use the API server of its target."""
@@ -43,13 +48,14 @@ class ReferenceConstraint(Constraint):
     def __init__(self, fleet: FleetView) -> None:
         super().__init__(fleet)
         self._priority_classes: dict[str, dict[str, ReportedPriorityClass]] = {}
+        self._keys: dict[EquivalenceKey, EquivalenceKey] = {}
 
     def find_exclusion(self, pods: EquivalenceClass, target: ClusterMember) -> Excluded | None:
         """Exclude a target in which an object is missing, or is closed to the source."""
         objects, key = self.state.objects, pods.key
         unusable = find_unusable_referenced_object(
-            objects,
-            key,
+            self.state,
+            self._get_key_without_following_claims(key),
             target.name,
             keeps_identity=get_source_access(objects, key, target).identity,
             is_on_demand=check_namespace_on_demand(self.state, key, target.name) is True,
@@ -77,9 +83,14 @@ class ReferenceConstraint(Constraint):
         """Return hints that track the namespace's objects, and which namespace names are taken."""
         return watch_namespace(pods.key.namespace), watch_namespace(TAKEN_NAMES_SCOPE)
 
+    def _get_key_without_following_claims(self, pods: EquivalenceKey) -> EquivalenceKey:
+        if pods not in self._keys:
+            self._keys[pods] = msgspec.structs.replace(pods, needs=_list_needs(self.state, pods))
+        return self._keys[pods]
+
 
 def find_unusable_referenced_object(
-    objects: ReferencedObjects,
+    state: State,
     pods: EquivalenceKey,
     target: str,
     *,
@@ -91,6 +102,7 @@ def find_unusable_referenced_object(
     `keeps_identity` says whether the pods use the ServiceAccount of their source in this target.
     `is_on_demand` says whether the target creates their namespace, which then need not exist yet.
     """
+    objects = state.objects
     namespace = objects.get_allowed_sources(target, NAMESPACE, pods.namespace, pods.namespace)
     if is_on_demand:
         namespace = AllowedSources(frozenset({pods.source}))
@@ -114,7 +126,7 @@ def find_unusable_referenced_object(
         if reason := _check_reference(objects, needed, pods, target, is_local=is_local):
             if reason is Exclusion.SOURCE_NOT_ACCEPTED:
                 return _exclude_as_closed(needed.kind, needed.name, pods)
-            return _build_exclusion(reason, needed, pods)
+            return _add_claim_problem(state, _build_exclusion(reason, needed, pods), needed, pods)
     return None
 
 
@@ -145,9 +157,27 @@ def lacks_object_indefinitely(state: State, member: Proxy) -> bool:
     return not (has_limit and can_be_bound_without(member.missing))
 
 
-def requires_source_cluster(pods: EquivalenceKey) -> bool:
+def requires_source_cluster(state: State, pods: EquivalenceKey) -> bool:
     """Return whether the pods refer to an object that exists only in their source cluster."""
-    return any(not _is_portable(needed) for needed in pods.needs)
+    return any(not _is_portable(needed) for needed in _list_needs(state, pods))
+
+
+def _list_needs(state: State, pods: EquivalenceKey) -> tuple[Dependency, ...]:
+    """Return the objects that the pods need, except the claims that `volumes` is in charge of."""
+    following = {key.name for key in list_following_claims(state, pods)}
+    return tuple(each for each in pods.needs if each.kind != CLAIM or each.name not in following)
+
+
+def _add_claim_problem(
+    state: State, excluded: Excluded, needed: Dependency, pods: EquivalenceKey
+) -> Excluded:
+    """Add the reason why a claim cannot follow its pod, if the source has reported one."""
+    if needed.kind != CLAIM or not state.features.volumes:
+        return excluded
+    claim = get_claim(state, ClaimKey(pods.source, pods.namespace, needed.name))
+    if claim is None or not claim.problem:
+        return excluded
+    return Excluded(reason=excluded.reason, detail=f"{excluded.detail}: {claim.problem}")
 
 
 def _check_reference(

@@ -14,6 +14,7 @@ from mcs.decisions.constraints.runtime_classes import RuntimeClassConstraint
 from mcs.decisions.constraints.source_limits import SourceLimits
 from mcs.decisions.constraints.topology import TopologyConstraint
 from mcs.decisions.constraints.valid_pod import ValidPodConstraint
+from mcs.decisions.constraints.volumes import VolumeConstraint
 
 CONSTRAINTS: list[type[Constraint]] = [
     ValidPodConstraint,
@@ -22,6 +23,7 @@ CONSTRAINTS: list[type[Constraint]] = [
     NamespaceRuleConstraint,
     ConsentConstraint,
     ReferenceConstraint,
+    VolumeConstraint,
     BackoffConstraint,
     RuntimeClassConstraint,
     SourceLimits,

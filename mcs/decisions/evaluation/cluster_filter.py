@@ -90,7 +90,9 @@ class ClusterFilter:
         Pods need a cluster if they are pinned to it, or use an object that exists only there.
         """
         verdicts = {}
-        if requires_source_cluster(pods) and pods.source not in self._fleet.clusters:
+        if pods.source not in self._fleet.clusters and requires_source_cluster(
+            self._fleet.state, pods
+        ):
             verdicts[pods.source] = Excluded(reason=Exclusion.NOT_A_TARGET)
         if pods.pin and pods.pin not in self._fleet.clusters:
             verdicts[pods.pin] = Excluded(reason=Exclusion.NO_SUCH_TARGET)

@@ -32,12 +32,15 @@ from mcs.decisions.queue.order import create_queue
 from mcs.events.constraints import NodeSelectorTerm
 from mcs.events.decisions import Excluded, Exclusion, Fits
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
+from mcs.projections.placement import Placement
 from mcs.projections.prospective_nodes import is_prospective_node
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import MAX_AMOUNT, Resources
 
 _CLASS_METHODS: Final = (
+    "find_required_cluster",
+    "list_tied_pods",
     "adapt",
     "restrict_new_nodes",
     "list_stages",
@@ -143,6 +146,16 @@ class Evaluator:
     def list_allowed_clusters(self, pods: EquivalenceClass) -> tuple[str, ...]:
         """Return the clusters that no constraint excludes for these pods."""
         return self._rules[pods].clusters.names
+
+    def find_required_cluster(self, pods: EquivalenceClass) -> str:
+        """Return the cluster to which a constraint binds the pods for good, or ""."""
+        clusters = (each.find_required_cluster(pods) for each in self._rules[pods].constraints)
+        return next(filter(None, clusters), "")
+
+    def list_tied_placements(self, placements: Sequence[Placement]) -> list[Placement]:
+        """Return the placements without which these placements cannot leave their target."""
+        uids = {uid for each in self._constraints for uid in each.list_tied_pods(placements)}
+        return [*filter(None, map(self.state.ledger.get_live_placement, sorted(uids)))]
 
     def adapt(self, pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
         """Return the pods with the requests and node constraints that they have in a cluster."""
@@ -323,10 +336,16 @@ class Evaluator:
         self._prepared.clear()
 
     @contextmanager
-    def ignore_placed(
-        self, placed: Sequence[tuple[EquivalenceClass, NodeChoice]]
-    ) -> Iterator[None]:
-        """Hide the pods in `placed` from the constraints while searching for their new cluster."""
+    def ignore_placed(self, placements: Iterable[Placement]) -> Iterator[None]:
+        """Hide placed pods from the constraints while searching for their new cluster."""
+        backlog = self.state.backlog
+        placed = (
+            (
+                backlog.queue.compute_equivalence_class(backlog.proxies[each.uid]),
+                NodeChoice(each.target, each.current_node),
+            )
+            for each in placements
+        )
         bookings = [
             (each, PodBooking(self.adapt(pods, choice.target), choice))
             for pods, choice in placed

@@ -219,7 +219,8 @@ def _can_restart_elsewhere(
     failed = {overdue.target, *state.backlog.proxies[overdue.uid].backoff}
     classes = list(_list_restarted_classes(state, gang.founders))
     capacities = (FreeGangCapacity(evaluator, grows=grows) for grows in (False, True))
-    return any(book_in_other_cluster(evaluator, classes, failed, each) for each in capacities)
+    with evaluator.ignore_placed(gang.active if state.features.volumes else ()):
+        return any(book_in_other_cluster(evaluator, classes, failed, each) for each in capacities)
 
 
 def _list_restarted_classes(

@@ -11,6 +11,7 @@ source that is too small for the group (see `_exclude_small_source`).
     the waiting members fit in one cluster            place them together, preferably where the
                                                       expected members would fit too
     they would fit after their rollout                place the updated members
+    a volume binds one of them to a cluster           place them there, one by one
     they fit nowhere                                  defer them, so that they wait in the source
     they can never fit, and cannot wait in the source place as many as possible in one cluster
 
@@ -106,6 +107,8 @@ def _handle_group_without_room(
 ) -> GangOutcome:
     """Return the result for a group whose waiting members do not fit in any one cluster."""
     state = evaluator.state
+    if required := next(filter(None, map(evaluator.find_required_cluster, waiting)), ""):
+        return GangOutcome(group_cluster=required, is_provisional=True)
     large_enough = list_large_clusters(state, evaluator, Counter((*waiting, *expected)))
     if not large_enough and not all(proxy.may_wait_locally for proxy in proxies):
         cluster = _choose_cluster_for_most_members(evaluator, Counter(waiting))
@@ -178,9 +181,11 @@ def pin_follower(
     """Return a member's equivalence class, pinned to its group's cluster if its rules allow that.
 
     A pod whose node selector or affinity excludes both that cluster and its source was meant to run
-    apart from its group.
+    apart from its group. A pod whose volume is in another cluster has to do so.
     """
     pinned = pin_to_group_cluster(pods, cluster)
+    if proxy.is_in_inferred_group and evaluator.find_required_cluster(pods) not in {"", cluster}:
+        return pods
     if pinned is pods or proxy.may_wait_locally or not proxy.is_in_inferred_group:
         return pinned
     verdict = evaluator.get_verdicts(pods).get(cluster)
@@ -208,7 +213,8 @@ def refine_member_verdicts(
         state, evaluator, pods, cluster
     ):
         refined[cluster] = TOO_SMALL
-    if source not in evaluator.clusters:
+    verdict = refined.get(source)
+    if source not in evaluator.clusters or (isinstance(verdict, Excluded) and verdict.is_firm):
         return refined
     own = evaluator.filter_clusters(pods).exclusions[evaluator.clusters.index(source)]
     if own is not None and own.reason is not Exclusion.BACKOFF:

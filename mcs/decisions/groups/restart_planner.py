@@ -9,7 +9,6 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.node_fit import fits_empty_node
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
@@ -29,10 +28,12 @@ from mcs.decisions.groups.group_states import (
     find_irreplaceable,
 )
 from mcs.events.groups import GroupObstacle, GroupRecovery, ManualRestart
+from mcs.kubernetes.objects.dependencies import CLAIM
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.group_records import EVICTING_STATES
 from mcs.projections.groups import GroupKey
 from mcs.projections.placement import Placement
+from mcs.projections.proxy import Proxy
 
 MAX_NAMES_LENGTH: Final = 400
 """The maximum total length of the names in a restart command, which a pod's condition shows."""
@@ -169,6 +170,8 @@ class RestartPlanner:
             if proxy.uid in bound and not group.members.declared[proxy.uid].pinned:
                 # A proxy is pinned to the cluster of its virtual node, but its replacement is not.
                 proxy = msgspec.structs.replace(proxy, pinned_to="")
+            if proxy.uid != uid and self._state.features.volumes:
+                proxy = _copy_claims(backlog.proxies[uid], proxy)
             classes.append(backlog.queue.compute_equivalence_class(proxy))
         shared = {pods.key: pods for pods in reversed(classes)}
         return [shared[pods.key] for pods in classes]
@@ -188,14 +191,13 @@ class RestartPlanner:
         """
         evaluator, backlog = self._evaluator, self._state.backlog
         taken = list_taken_nodes(group.members, group.active)
-        # The members that leave must not count against their replacements in topology rules.
+        # The members that leave must not count against their replacements in topology rules, or
+        # keep their unused claims in the old cluster.
         leaving = [
-            (
-                backlog.queue.compute_equivalence_class(proxy),
-                NodeChoice(each.target, each.current_node),
-            )
+            each
             for each in group.active
-            if each.target != cluster and (proxy := backlog.proxies[each.uid]).constraints.topology
+            if each.target != cluster
+            and (self._state.features.volumes or backlog.proxies[each.uid].constraints.topology)
         ]
         excluded = {*excluded, *evaluator.silent - {cluster}}
         with evaluator.ignore_placed(leaving):
@@ -208,6 +210,12 @@ class RestartPlanner:
                             capacity.cancel_booking(pods, place.cluster, place.node)
                         return places[0].cluster
         return ""
+
+
+def _copy_claims(member: Proxy, successor: Proxy) -> Proxy:
+    """Return `successor` with the claims of `member`, which a StatefulSet's replacement keeps."""
+    claims = [each for each in member.needs if each.kind == CLAIM and each not in successor.needs]
+    return msgspec.structs.replace(successor, needs=(*successor.needs, *claims))
 
 
 def check_replacements(

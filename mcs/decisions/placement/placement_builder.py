@@ -16,6 +16,7 @@ from mcs.names import PodKey, format_delegate_name
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.prospective_nodes import is_prospective_node
 from mcs.projections.proxy import Proxy
+from mcs.projections.volumes import list_following_claims
 
 
 class _ConsentCache(dict[str, bool]):
@@ -51,6 +52,9 @@ class PlacementBuilder:
         prefers_node = (
             self._evaluator.real.is_packed(proxy.requests) or len(avoids) > MAX_AVOIDED_NODES
         )
+        claims: tuple[str, ...] = ()
+        if proxy.uid in self._state.backlog.claim_users.keys and choice.target != proxy.source:
+            claims = tuple(key.name for key in list_following_claims(self._state, proxy))
         return build_pod_placed(
             proxy,
             choice,
@@ -59,6 +63,7 @@ class PlacementBuilder:
             access,
             prefers_node=prefers_node and _is_real_node(choice.node),
             avoids=avoids[:MAX_AVOIDED_NODES],
+            claims=claims,
         )
 
     def shrink_to_fit_cycle(self, events: list[PodPlaced], budget: CycleBudget) -> list[PodPlaced]:

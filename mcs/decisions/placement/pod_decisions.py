@@ -27,6 +27,7 @@ def build_pod_placed(
     *,
     prefers_node: bool = False,
     avoids: tuple[str, ...] = (),
+    claims: tuple[str, ...] = (),
 ) -> PodPlaced:
     """Build the decision to run a pod as the delegate `delegate_name`, preempting any `victims`."""
     return PodPlaced(
@@ -45,6 +46,7 @@ def build_pod_placed(
         uses_source_identity=access.identity,
         prefers_node=prefers_node,
         avoids=avoids,
+        claims=claims,
     )
 
 

@@ -13,6 +13,8 @@ pod. A withdrawn local pod is not deleted, but becomes a waiting proxy again.
   pod that is only slow to start eventually gets enough time.
 - A group that must share one cluster moves as a whole or not at all. For a gang of which some
   members have already started, see `group_lifecycle`.
+- Pods that a constraint ties together, such as those that share a new claim, leave at the same
+  time once all of them are overdue. A pod stays if its data is in its target.
 - A pod that has no node can also move to a cluster where it preempts other pods, or that scales up.
 - A pod that waits for a new node gets more time, unless an autoscaler refuses to add the node.
 
@@ -24,7 +26,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
-from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.scale_up import get_scale_up_timeout_s, may_scale_up
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.evaluation.evaluator import Evaluator
@@ -63,34 +64,42 @@ def relocate_stuck_pods(
     """Withdraw stuck delegates that may start elsewhere. Return False if the cycle is full."""
     proxies, queue = state.backlog.proxies, state.backlog.queue
     done: set[str] = set()
+    withdrawn: set[str] = set()
     # The kinds of stuck pods for which this cycle found no capacity in another cluster. Further
     # pods of the same equivalence class in the same target are skipped without a new search.
     unmovable: set[object] = set()
+    ties = _Ties(evaluator, withdrawn_gangs)
     for placement in _find_candidates(state):
         proxy = proxies[placement.uid]
         if proxy.group_key in withdrawn_gangs or placement.gang_failure is not None:
             continue
-        if _returns_to_source(state, proxy, placement):
-            if not budget.try_add_all_decisions(_build_withdrawals(state, [placement], "")):
-                return False
+        if placement.uid in withdrawn:
             continue
         lacks_node = placement.seen is not None and not placement.seen.node
         grows = bool(state.inventory.get_pool_to_scale_up(placement.id)) or (
             lacks_node and state.features.unplanned_scale_ups and may_scale_up(state, proxy)
         )
         key = (queue.compute_equivalence_class(proxy).key, placement.target, grows, lacks_node)
+        returns = _returns_to_source(evaluator, proxy, placement)
         starts_over = is_on_trial(placement) or _avoids_released_nodes(state, placement)
-        if placement.uid in done or (key in unmovable and not starts_over):
+        if not returns and (placement.uid in done or (key in unmovable and not starts_over)):
             continue
-        moving = _list_moving_together(state, placement)
+        moving = [placement] if returns else _list_moving_together(state, placement)
         done.update(each.uid for each in moving)
-        if starts_over or not moving:
+        tied = [] if starts_over else ties.list_followers(moving)
+        if tied is None:
+            continue
+        if returns or starts_over or not moving:
             destination = placement.target if moving else ""
         else:
             evaluator.reserved.honor_reservations_ahead_of(proxy)
-            destination = _find_destination(
-                state, evaluator, preemption, placement, moving, grows=grows
-            )
+            # The pods that move must not count against themselves, as in their anti-affinity.
+            with evaluator.ignore_placed(
+                moving + tied if state.features.topology_everywhere else ()
+            ):
+                destination = _find_destination(
+                    state, evaluator, preemption, placement, moving, grows=grows
+                )
         if not destination:
             unmovable.add(key)
             if _only_stays_together(state, proxy) and _is_outdated(state, proxy):
@@ -101,7 +110,47 @@ def relocate_stuck_pods(
         events = _build_withdrawals(state, moving, destination)
         if events and not budget.try_add_all_decisions(events):
             return False
+        if not all(map(budget.try_add_decision, _build_withdrawals(state, tied, destination))):
+            return False
+        withdrawn.update(each.uid for each in tied)
     return True
+
+
+class _Ties:
+    """The search for the pods that must leave a cluster together with a stuck pod."""
+
+    def __init__(self, evaluator: Evaluator, withdrawn_gangs: Collection[GroupKey]) -> None:
+        self._evaluator = evaluator
+        self._withdrawn_gangs = withdrawn_gangs
+        self._staying: set[str] = set()
+
+    def list_followers(self, moving: Sequence[Placement]) -> list[Placement] | None:
+        """Return the other pods that must leave with `moving`, or None if one of them stays."""
+        found, added = {each.uid: each for each in moving}, moving
+        if not self._staying.isdisjoint(found):
+            return None
+        while added:
+            tied, count = self._evaluator.list_tied_placements(added), len(found)
+            for each in (each for each in tied if each.uid not in found):
+                if not (leaving := self._list_ready_to_leave(each)):
+                    self._staying.update(other.uid for other in tied)
+                    return None
+                found.update((other.uid, other) for other in leaving)
+            added = [*found.values()][count:]
+        return [*found.values()][len(moving) :]
+
+    def _list_ready_to_leave(self, placement: Placement) -> list[Placement]:
+        """Return a placement and those of its group, or [] if they should keep trying to start."""
+        evaluator, state = self._evaluator, self._evaluator.state
+        proxy = state.backlog.proxies[placement.uid]
+        if not placement.should_delegate_run:
+            return [placement]
+        if proxy.group_key in self._withdrawn_gangs or _is_leaving(state, proxy, placement):
+            return []
+        is_alone = _returns_to_source(evaluator, proxy, placement)
+        together = [placement] if is_alone else _list_moving_together(state, placement)
+        is_overdue = any(each.is_delegate_stuck and _is_late(state, each) for each in together)
+        return together if is_overdue else []
 
 
 def _find_destination(
@@ -126,28 +175,23 @@ def _find_destination(
         capacities.append(preemption)
     if grows:
         capacities.append(FreeGangCapacity(evaluator, grows=True))
-    # The pods that move must not count against themselves, for example in their anti-affinity.
-    leaving = [
-        (
-            queue.compute_equivalence_class(proxies[each.uid]),
-            NodeChoice(each.target, each.current_node),
-        )
-        for each in moving
-    ]
-    with evaluator.ignore_placed(leaving if state.features.topology_everywhere else ()):
-        for capacity in capacities:
-            if cluster := book_in_other_cluster(evaluator, classes, (placement.target,), capacity):
-                return cluster
+    for capacity in capacities:
+        if cluster := book_in_other_cluster(evaluator, classes, (placement.target,), capacity):
+            return cluster
     may_return = stays_together and _may_try_source(state, evaluator, proxy, placement)
     return proxy.source if may_return else ""
 
 
-def _returns_to_source(state: State, proxy: Proxy, placement: Placement) -> bool:
+def _returns_to_source(evaluator: Evaluator, proxy: Proxy, placement: Placement) -> bool:
     """Return whether a stuck pod is withdrawn to wait in its source, even if it fits nowhere."""
     if not proxy.may_wait_locally or placement.intent is not PlacementDesiredState.WANTED:
         return False
     if placement.runs_locally:
         return not proxy.pinned_to
+    state = evaluator.state
+    pods = state.backlog.queue.compute_equivalence_class(proxy)
+    if evaluator.find_required_cluster(pods) == placement.target:
+        return False
     source = state.membership.members.get(proxy.source)
     is_open = source is not None and not (source.cordoned or source.cordons.get(source.name))
     return is_open and may_scale_up(state, proxy)

@@ -1,0 +1,398 @@
+"""Runs each pod where its volumes are, or where they may be provisioned.
+
+    claim     clusters                                           nodes
+    --------  -------------------------------------------------  ---------------------------------
+    new       the cluster of its placed pods, or else its        those that its StorageClass allows
+              source and the targets that may store it
+    held      the target for which it is held                    those that can mount its volume
+    remote    the target that has its volume                     the same
+    local     see `references`                                   the same
+
+A claim is *settled* once a pod has started with it. Until then, its stuck pods can leave their
+cluster together, after which the agents make the claim new again. The location of a settled claim
+is therefore an exclusion, while the location of any other claim depends on the bookings.
+
+The agents prevent a second volume even if the reports are outdated. The details of all verdicts are
+stored in decisions, so they must not be reworded.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from typing import Final, cast
+
+import numpy as np
+
+from mcs.decisions.capacity.node_filter import intersect_required_affinity
+from mcs.decisions.capacity.node_fit import MAX_REPLICAS
+from mcs.decisions.constraints.constraint import Constraint, FleetView, Hint, PodBooking
+from mcs.decisions.constraints.hints import watch_namespace
+from mcs.decisions.policies.candidates import Column
+from mcs.events.constraints import NodeSelectorTerm
+from mcs.events.decisions import Excluded, Exclusion
+from mcs.events.volumes import (
+    ANY_CLASS,
+    ClaimState,
+    GuestState,
+    ReportedClaim,
+    StorageProfile,
+    choose_storage_class,
+)
+from mcs.kubernetes.consent import includes_target
+from mcs.names import NAMESPACE_ENABLED, STORAGE_LABELS
+from mcs.projections.claim_indexes import ClaimKey, list_claim_keys
+from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey, VerdictsByCluster
+from mcs.projections.membership import ClusterMember
+from mcs.projections.placement import Placement
+from mcs.projections.state import State
+from mcs.projections.tenancy import get_source_rule
+from mcs.projections.volumes import (
+    find_guest,
+    get_claim,
+    get_storage_targets,
+    is_claim_settled,
+    list_following_claims,
+    list_storage_profiles,
+)
+
+_RELEASING: Final = "its unused volume is being given up, so that the pod can try other clusters"
+
+
+class _ProfileCache(dict[str, dict[str, StorageProfile]]):
+    """The StorageClasses of each cluster."""
+
+
+class VolumeConstraint(Constraint):
+    """The rule that all pods of a claim run in one cluster, on nodes that can mount its volume."""
+
+    def __init__(self, fleet: FleetView) -> None:
+        super().__init__(fleet)
+        self._users = self.state.backlog.claim_users
+        self._claims: dict[EquivalenceClass, dict[ClaimKey, ReportedClaim]] = {}
+        # The pods that this cycle has booked, by claim and cluster. Hidden pods count as negative.
+        self._booked: dict[ClaimKey, Counter[str]] = {}
+        # The bytes of the claims that those pods bring to a target, by source and target.
+        self._booked_bytes: dict[tuple[str, str], int] = defaultdict(int)
+        self._stages: dict[tuple[EquivalenceClass, frozenset[str]], EquivalenceClass] = {}
+
+    def applies_to(self, pods: EquivalenceClass) -> bool:
+        """Return whether the pods mount a claim."""
+        return bool(pods.key.needs and list_claim_keys(pods.key)) and self.state.features.volumes
+
+    def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
+        """Return the properties that identify the claims."""
+        return pods.source, pods.namespace, pods.needs
+
+    def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
+        """Return hints for the claims, for shared storage, and for the limits that matter."""
+        key = pods.key
+        # The result for a group or a topology rule can depend on a limit that one pod stays within.
+        is_sensitive = key.group or pods.constraints.topology
+        limited = self._list_limits(pods) if is_sensitive else self._check_limits(pods)
+        return (
+            watch_namespace(key.namespace),
+            *(Hint(_describe_claim, (each,)) for each in list_claim_keys(key)),
+            *(Hint(_measure_usage, (key.source, target)) for target in limited),
+        )
+
+    def list_booking_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
+        """Return the hints for the claims that a placement can pin."""
+        return [Hint(_describe_claim, (key,)) for key in self._list_unsettled(pods)]
+
+    # -- Clusters --------------------------------------------------------------------------------
+
+    def find_exclusion(self, pods: EquivalenceClass, target: ClusterMember) -> Excluded | None:
+        """Exclude a cluster that neither has a volume of the pods nor may provision it."""
+        claims = self._list_claims(pods)
+        settled = {k: e.cluster for k, e in claims.items() if is_claim_settled(self.state, k, e)}
+        if elsewhere := _check_locations(settled, target.name):
+            return elsewhere
+        exclusions = (
+            self._check_guest(key, claim)
+            if claim.state is not ClaimState.NEW and claim.cluster == target.name
+            else self._check_consent(key, claim, target.name)
+            for key, claim in claims.items()
+        )
+        return next(filter(None, exclusions), None)
+
+    def find_required_cluster(self, pods: EquivalenceClass) -> str:
+        """Return the cluster of the first settled claim, or ""."""
+        clusters = (self._find_settled_cluster(*each) for each in self._list_claims(pods).items())
+        return next(filter(None, clusters), "")
+
+    def list_stages(self, pods: EquivalenceClass) -> Iterable[EquivalenceClass]:
+        """Return the pods without the clusters that holds, placements and limits rule out."""
+        if not (closed := frozenset(self._list_closed(pods))):
+            return (pods,)
+        # Equal variants must share one object, because other caches compare classes by identity.
+        if (pods, closed) not in self._stages:
+            self._stages[pods, closed] = pods.skip_clusters(closed)
+        return (self._stages[pods, closed],)
+
+    def count_allowed(self, pods: EquivalenceClass) -> Column | None:
+        """Close the same clusters as `list_stages`, also between two members of a group."""
+        if not (closed := self._list_closed(pods)):
+            return None
+        return np.array([name not in closed for name in self.fleet.clusters]) * MAX_REPLICAS
+
+    def explain(self, pods: EquivalenceClass, verdicts: VerdictsByCluster) -> VerdictsByCluster:
+        """Return the verdicts that name the claims which keep the pods out of each cluster."""
+        changed: VerdictsByCluster = {}
+        locations, closed = self._locate_claims(pods), self._list_closed(pods)
+        allowed = self.fleet.list_allowed_clusters(pods)
+        for name in () if pods.key.problem else verdicts.keys() & self.fleet.clusters:
+            verdict = verdicts[name]
+            # The location replaces other reasons, because their remedies would not help.
+            if elsewhere := _check_locations(locations, name):
+                changed[name] = elsewhere
+            elif name in closed and name in allowed:
+                changed[name] = closed[name]
+            elif verdict == Excluded(reason=Exclusion.NODE_AFFINITY) and (
+                keys := [key for key, _ in self._list_affinities(pods, name)]
+            ):
+                detail = f"of the pod, or of the volume for {_format_claims(keys)}"
+                changed[name] = Excluded(reason=Exclusion.NODE_AFFINITY, detail=detail)
+        for key, name in locations.items():
+            if name not in self.fleet.clusters:
+                changed[name] = _exclude_as_unavailable(key, "its cluster is not a target anymore")
+        return changed
+
+    def _list_claims(self, pods: EquivalenceClass) -> dict[ClaimKey, ReportedClaim]:
+        if pods.original not in self._claims:
+            self._claims[pods.original] = list_following_claims(self.state, pods.key)
+        return self._claims[pods.original]
+
+    def _check_guest(self, key: ClaimKey, claim: ReportedClaim) -> Excluded | None:
+        guest = find_guest(self.state, key, claim)
+        if claim.problem:
+            return _exclude_as_unavailable(key, claim.problem)
+        if guest is None:
+            cause = f"its guest claim {claim.guest} is missing or was replaced"
+            return _exclude_as_unavailable(key, cause)
+        is_abandoned = guest.state is GuestState.ABANDONED
+        return _exclude_as_unavailable(key, _RELEASING) if is_abandoned else None
+
+    def _check_consent(self, key: ClaimKey, claim: ReportedClaim, target: str) -> Excluded | None:
+        if target == key.cluster:
+            return None
+        if not includes_target(get_storage_targets(self.state, key.cluster, key.namespace), target):
+            label = f"{STORAGE_LABELS}{target}={NAMESPACE_ENABLED}"
+            command = f"kubectl label namespace {key.namespace} {label}"
+            return Excluded(reason=Exclusion.STORAGE_NOT_ALLOWED, detail=command)
+        if self._choose_profile(key, claim, target) is not None:
+            return None
+        needed = f"StorageClass {claim.storage_class}" if claim.storage_class else "a StorageClass"
+        detail = f"claim {key.scope} of {key.cluster} needs {needed}"
+        return Excluded(reason=Exclusion.STORAGE_NOT_OFFERED, detail=detail)
+
+    def _choose_profile(
+        self, key: ClaimKey, claim: ReportedClaim, cluster: str
+    ) -> StorageProfile | None:
+        """Return the StorageClass that a new volume would get in a cluster, or None."""
+        profiles, rule = (
+            self._get_profiles(cluster),
+            get_source_rule(self.state, cluster, key.cluster),
+        )
+        allowed = (ANY_CLASS,) if cluster == key.cluster else rule.storage_classes
+        name = choose_storage_class(claim.storage_class, allowed, profiles)
+        return None if name is None else profiles[name]
+
+    def _get_profiles(self, cluster: str) -> dict[str, StorageProfile]:
+        cache = self.fleet.scores.get_cache(_ProfileCache, self.state.objects.changes.get(""))
+        if cluster not in cache:
+            cache[cluster] = list_storage_profiles(self.state, cluster)
+        return cache[cluster]
+
+    # -- Nodes -----------------------------------------------------------------------------------
+
+    def adapt(self, pods: EquivalenceClass, cluster: str) -> EquivalenceClass:
+        """Add the node affinity of the volumes that the pods have, or would get, in a cluster."""
+        constraints = pods.constraints
+        for _, terms in self._list_affinities(pods, cluster):
+            constraints = intersect_required_affinity(constraints, terms)
+        return pods if constraints is pods.constraints else pods.reshape(pods.requests, constraints)
+
+    def _list_affinities(
+        self, pods: EquivalenceClass, cluster: str
+    ) -> Iterator[tuple[ClaimKey, tuple[NodeSelectorTerm, ...]]]:
+        following = self._list_claims(pods)
+        for key in list_claim_keys(pods.key) if cluster == pods.key.source else following:
+            claim = following.get(key) or get_claim(self.state, key)
+            if claim and (terms := self._find_affinity(key, claim, cluster)) is not None:
+                yield key, terms
+
+    def _find_affinity(
+        self, key: ClaimKey, claim: ReportedClaim, cluster: str
+    ) -> tuple[NodeSelectorTerm, ...] | None:
+        if claim.state is ClaimState.LOCAL:
+            return claim.affinity
+        profile = None
+        if cluster == claim.cluster and (guest := find_guest(self.state, key, claim)):
+            if guest.capacity or guest.affinity is not None:
+                return guest.affinity
+            profile = self._get_profiles(cluster).get(guest.storage_class)
+        elif claim.state is not ClaimState.REMOTE:
+            profile = self._choose_profile(key, claim, cluster)
+        return None if profile is None else profile.affinity
+
+    # -- Placements and bookings -----------------------------------------------------------------
+
+    def book(self, booking: PodBooking) -> None:
+        """Pin the pod's new claims to its cluster, and count them against the storage limit."""
+        self._count_booking(booking, 1)
+
+    def unbook(self, booking: PodBooking) -> None:
+        """Stop counting a pod. A claim that is not settled is free once its last pod has left."""
+        self._count_booking(booking, -1)
+
+    def list_tied_pods(self, placements: Sequence[Placement]) -> Iterable[str]:
+        """Return the pods that share an unsettled claim with these pods in the same cluster."""
+        proxies = self.state.backlog.proxies
+        claims = {
+            (key, each.target): claim
+            for each in placements
+            for key, claim in list_following_claims(self.state, proxies[each.uid]).items()
+        }
+        return [
+            uid
+            for (key, target), claim in claims.items()
+            if not self._find_settled_cluster(key, claim)
+            for use, uids in self._users.by_claim.get(key, {}).items()
+            if use.cluster == target
+            for uid in uids
+        ]
+
+    def _count_booking(self, booking: PodBooking, count: int) -> None:
+        target = booking.node.target
+        for key, claim in self._list_unsettled(booking.pods).items():
+            booked = self._booked.setdefault(key, Counter())
+            was_booked = booked[target] > 0
+            booked[target] += count
+            if was_booked != (booked[target] > 0) and not self._is_charged(key, claim, target):
+                self._booked_bytes[key.cluster, target] += count * claim.size
+
+    def _find_settled_cluster(self, key: ClaimKey, claim: ReportedClaim) -> str:
+        """Return the cluster in which a pod has started with a claim, or ""."""
+        started = {use.cluster for use in self._users.by_claim.get(key, ()) if use.is_immovable}
+        if claim.state is ClaimState.NEW:
+            return min(started, default="")
+        is_settled = claim.cluster in started or is_claim_settled(self.state, key, claim)
+        return claim.cluster if is_settled else ""
+
+    def _list_unsettled(self, pods: EquivalenceClass) -> dict[ClaimKey, ReportedClaim]:
+        claims = self._list_claims(pods).items()
+        return {key: claim for key, claim in claims if not self._find_settled_cluster(key, claim)}
+
+    def _locate_claims(self, pods: EquivalenceClass) -> dict[ClaimKey, str]:
+        """Return the cluster of each claim that is not free to follow the next pod."""
+        claims = self._list_claims(pods).items()
+        return {key: cluster for key, claim in claims if (cluster := self._locate(key, claim))}
+
+    def _locate(self, key: ClaimKey, claim: ReportedClaim) -> str:
+        if settled := self._find_settled_cluster(key, claim):
+            return settled
+        counts = dict(self._booked.get(key, ()))
+        is_leaving = counts.get(claim.cluster, 0) < 0
+        for use, uids in self._users.by_claim.get(key, {}).items():
+            counts[use.cluster] = counts.get(use.cluster, 0) + len(uids)
+        if claim.state is ClaimState.HELD and not (is_leaving and counts[claim.cluster] <= 0):
+            return claim.cluster
+        return min((name for name, count in counts.items() if count > 0), default="")
+
+    def _list_closed(self, pods: EquivalenceClass) -> dict[str, Excluded]:
+        """Return the clusters that are closed to the pods, given the bookings so far."""
+        closed, locations = self._check_limits(pods), self._locate_claims(pods)
+        for key, cluster in locations.items():
+            # A pod that returned before the others have left would keep the claim there forever.
+            if cluster in pods.original.key.tried and self._is_being_released(pods, key, cluster):
+                closed[cluster] = _exclude_as_unavailable(key, _RELEASING)
+        for name in self.fleet.clusters if locations else ():
+            if elsewhere := _check_locations(locations, name):
+                closed[name] = elsewhere
+        return closed
+
+    def _is_being_released(self, pods: EquivalenceClass, key: ClaimKey, cluster: str) -> bool:
+        if key not in self._list_unsettled(pods) or self._is_booked(key, cluster):
+            return False
+        return not any(use.is_wanted for use in self._users.by_claim.get(key, ()))
+
+    def _is_booked(self, key: ClaimKey, cluster: str) -> bool:
+        return key in self._booked and self._booked[key][cluster] > 0
+
+    # -- Storage limits --------------------------------------------------------------------------
+
+    def _list_limits(self, pods: EquivalenceClass) -> dict[str, int]:
+        """Return the storage limit of each target, if the pods may need a new volume."""
+        targets, source = self.fleet.clusters if self._list_unsettled(pods) else (), pods.key.source
+        limits = {name: get_source_rule(self.state, name, source).storage_limit for name in targets}
+        return {name: limit for name, limit in limits.items() if limit is not None}
+
+    def _check_limits(self, pods: EquivalenceClass) -> dict[str, Excluded]:
+        """Return the targets whose storage limit leaves no room for the new volumes."""
+        exceeded, claims = {}, self._list_unsettled(pods)
+        for target, limit in self._list_limits(pods).items():
+            sizes = {
+                key: claim.size
+                for key, claim in claims.items()
+                if not (self._is_booked(key, target) or self._is_charged(key, claim, target))
+            }
+            pair = pods.key.source, target
+            used, _ = cast("tuple[int, int]", self.fleet.read_hint(Hint(_measure_usage, pair)))
+            if sizes and used + self._booked_bytes[pair] + sum(sizes.values()) > limit:
+                detail = _format_claims(sizes)
+                exceeded[target] = Excluded(reason=Exclusion.STORAGE_LIMIT, detail=detail)
+        return exceeded
+
+    def _is_charged(self, key: ClaimKey, claim: ReportedClaim, target: str) -> bool:
+        """Return whether `_measure_usage` includes a claim."""
+        is_placed = any(use.cluster == target for use in self._users.by_claim.get(key, ()))
+        return is_placed or _has_guest(self.state, key, claim, target)
+
+
+def _has_guest(state: State, key: ClaimKey, claim: ReportedClaim, target: str) -> bool:
+    if claim.state is ClaimState.NEW or claim.cluster != target:
+        return (key, target) in state.objects.guests.unused
+    return find_guest(state, key, claim) is not None
+
+
+def _measure_usage(fleet: FleetView, source: str, target: str) -> tuple[int, int]:
+    """Return the bytes that a source uses in a target, and a counter of the pods that have left.
+
+    The counter reveals a placement that began and ended between two cycles.
+    """
+    state, users = fleet.state, fleet.state.backlog.claim_users
+    starting = {key for keys in users.starting.get((source, target), {}).values() for key in keys}
+    expected = sum(
+        claim.size
+        for key in starting
+        if (claim := get_claim(state, key)) and not _has_guest(state, key, claim, target)
+    )
+    return state.objects.guests.sizes[source, target] + expected, users.departures[source, target]
+
+
+def _describe_claim(fleet: FleetView, key: ClaimKey) -> object:
+    """Return a value that changes with a claim, its guest claim, and the pods that pin it."""
+    state, claim = fleet.state, get_claim(fleet.state, key)
+    guest = find_guest(state, key, claim) if claim and claim.guest else None
+    is_open = claim is not None and claim.state in {ClaimState.NEW, ClaimState.HELD}
+    return claim, guest, is_open and state.backlog.claim_users.changes.get(key.scope)
+
+
+def _check_locations(locations: Mapping[ClaimKey, str], cluster: str) -> Excluded | None:
+    """Exclude a cluster unless all claims are there."""
+    if all(name == cluster for name in locations.values()):
+        return None
+    return Excluded(
+        reason=Exclusion.VOLUME_ELSEWHERE,
+        detail=", ".join(f"claim {key.scope} is in {name}" for key, name in locations.items()),
+        is_firm=next(iter(locations)).cluster == cluster,
+    )
+
+
+def _exclude_as_unavailable(key: ClaimKey, cause: str) -> Excluded:
+    return Excluded(reason=Exclusion.VOLUME_UNAVAILABLE, detail=f"claim {key.scope}: {cause}")
+
+
+def _format_claims(keys: Iterable[ClaimKey]) -> str:
+    return ", ".join(f"claim {key.scope}" for key in keys)
