@@ -13,7 +13,8 @@ With `node=NodeOptions()`, each cluster runs in its own Linux namespaces (a `Mac
 kubelet and real containers. The agent shares the network of that machine, so
 `planes["c1"].machine.cut()` partitions both the cluster and its agent from NATS.
 
-With `relays=True`, each cluster also runs kube-proxy, CoreDNS and a relay.
+With `relays=True`, each cluster also runs kube-proxy, CoreDNS and a relay. With `volumes=True`,
+each cluster runs local-path-provisioner, and new claims in `default` follow their first pod.
 """
 
 import asyncio
@@ -33,11 +34,12 @@ from urllib.parse import urlsplit
 import yaml
 
 from mcs.adapters.nats.event_log import JetStream, connect
-from mcs.names import OPEN_NAMESPACE
+from mcs.names import OPEN_NAMESPACE, STORAGE_LABELS, Keys
 from tools.cluster import stand_in_image
 from tools.cluster.api import Api
 from tools.cluster.controlplane import ControlPlane, Options
 from tools.cluster.kubelet import NodeOptions
+from tools.cluster.local_path import start_local_path_provisioner
 from tools.cluster.machine import Machine
 from tools.cluster.relay_placeholder import route_services_to_machine
 from tools.cluster.service_network import start_service_network
@@ -95,6 +97,7 @@ class Federation(ManagedResource):
         node: NodeOptions | None = None,
         linked: bool = False,
         relays: bool = False,
+        volumes: bool = False,
     ) -> None:
         """Configure the federation without starting it.
 
@@ -110,9 +113,13 @@ class Federation(ManagedResource):
             linked: Whether to route connections through the proxies in `links`. This applies to
                 connections to NATS, between NATS servers, and from agents to their API server.
             relays: Whether each cluster gets a relay. This implies a real kubelet.
+            volumes: Whether each cluster gets a provisioner, and `allow_volumes` is applied to the
+                namespace `default`. This implies a real kubelet.
         """
         self.folder = Path(tempfile.mkdtemp(prefix="mcs-federation-"))
-        self._has_relays = relays
+        self._has_relays, self._has_volumes = relays, volumes
+        if volumes:
+            node = node or NodeOptions()
         if relays:
             options = (options or Options()).with_own_endpoints()
             node = self._add_stand_in_image(node or NodeOptions())
@@ -153,12 +160,33 @@ class Federation(ManagedResource):
     async def start(self) -> None:
         """Start all processes, and wait until the agents have joined and accept elected pods."""
         await asyncio.gather(self.nats.start(), *(p.start() for p in self.planes.values()))
+        await self.install_mcs()
+        if self._has_relays:
+            await asyncio.gather(*(self._add_relay(name) for name in self.planes))
+        if self._has_volumes:
+            await asyncio.gather(*map(start_local_path_provisioner, self.planes.values()))
+            await self.allow_volumes("default")
+
+    async def install_mcs(self) -> None:
+        """Create the streams, apply the manifests, and start the scheduler and the agents."""
         await self._apply_streams()
         self.scheduler = self._process("scheduler", ["scheduler"], self._build_policy_flags())
         await self.scheduler.start()
         await asyncio.gather(*(self._add_agent(name) for name in self.planes))
-        if self._has_relays:
-            await asyncio.gather(*(self._add_relay(name) for name in self.planes))
+
+    async def allow_volumes(self, namespace: str) -> None:
+        """Let every source store the new claims of an existing namespace in every target."""
+        label = {"metadata": {"labels": {f"{STORAGE_LABELS}ALL": "enabled"}}}
+        sources = [name for name in self.planes if self._roles.get(name) != "--target"]
+        for name, plane in self.planes.items():
+            if name in sources:
+                await plane.api.merge(f"/api/v1/namespaces/{namespace}", label)
+            rules = {each: {"storage": {"classes": ["*"]}} for each in sources if each != name}
+            if rules and self._roles.get(name) != "--source":
+                kind = {"apiVersion": f"{Keys().domain}/v1", "kind": "TenancyPolicy"}
+                await plane.apply(
+                    {**kind, "metadata": {"name": "default"}, "spec": {"sources": rules}}
+                )
 
     @property
     def schedulers(self) -> list[Process]:

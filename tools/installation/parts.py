@@ -161,6 +161,10 @@ PARTS = {
     "coredns": Part(
         module="github.com/coredns/coredns", packages={"coredns": "mcs.local/tools/coredns"}
     ),
+    "local-path-provisioner": Part(
+        module="github.com/rancher/local-path-provisioner",
+        packages={"local-path-provisioner": "github.com/rancher/local-path-provisioner"},
+    ),
     "metrics-server": Part(
         module="sigs.k8s.io/metrics-server",
         packages={"metrics-server": "sigs.k8s.io/metrics-server/cmd/metrics-server"},

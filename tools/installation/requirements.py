@@ -23,6 +23,7 @@ _DEBIAN_PACKAGES = {
     "git": "git",
     "java": "default-jre-headless",
     "mount": "mount",
+    "rsync": "rsync",
     "tinyproxy": "tinyproxy-bin",
     "zsh": "zsh",
 }
@@ -42,8 +43,8 @@ _INSTALLERS: dict[str, Callable[[], object]] = {
 }
 
 END_TO_END = (
-    *("etcd", "kwok", "kubernetes", "coredns", "helm", "actionlint"),
-    *("containerd", "chromium", "docker", "prometheus"),
+    *("etcd", "kwok", "kubernetes", "coredns", "local-path-provisioner", "helm", "actionlint"),
+    *("containerd", "chromium", "docker", "postgresql", "prometheus"),
     *("busybox", "cc", "curl", "fish", "git", "mount", "zsh"),
 )
 """The tools that install quickly enough for CI. A test that needs another tool is a soak test."""
