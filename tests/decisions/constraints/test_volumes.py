@@ -306,9 +306,12 @@ def test_a_pod_preempts_on_the_node_of_its_volume():
 
 def test_a_pod_reserves_the_node_of_its_volume():
     world = VolumeWorld(9, 9, reserve_after_s=10)
+    world.heartbeat("c2", reservable_percent=100)
     add_zones(world, "c2")
     world.store_in("c2", affinity=only_on("zone", "b"))
-    world.capacity("c2", pod("plain", "b", 100))
+    world.mount("first", cpu=100)
+    world.place()
+    world.report("first")
     world.mount("a", created="2020-01-01T00:00:00Z")
     world.mount("b", cpu=150)
     world.wait(60)
