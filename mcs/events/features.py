@@ -47,6 +47,7 @@ class SchemaFeatures(NamedTuple):
         inferred_rollouts: Outdated members do not keep an inferred group from starting.
         revoked_reservations: The revocation of a placement ends its pod's earlier reservation.
         volumes: A new claim follows its first pod, and a pod runs where its volumes are.
+        unrecorded_bindings: A pod that its source has bound uses capacity even without a placement.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -78,6 +79,7 @@ class SchemaFeatures(NamedTuple):
     inferred_rollouts: Annotated[bool, 14]
     revoked_reservations: Annotated[bool, 14]
     volumes: Annotated[bool, 15]
+    unrecorded_bindings: Annotated[bool, 15]
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

@@ -78,6 +78,23 @@ class PlacedPods:
             add_pod_requests(self.used[pod.source, pod.cluster], pod.requests)
 
 
+def book_unrecorded_bindings(state: State, columns: CapacityColumns) -> dict[int, list[Resources]]:
+    """Book the pods that their source has bound, but that the inventory does not count yet.
+
+    Returns:
+        The booked requests, by the row of the node.
+    """
+    booked: dict[int, list[Resources]] = {}
+    for uid in sorted(state.backlog.bound_locally) if state.features.unrecorded_bindings else ():
+        proxy = state.backlog.proxies[uid]
+        is_counted = uid in state.inventory.pods.rows.get(proxy.source, ())
+        row = columns.find_row(proxy.source, proxy.local_node)
+        if row is not None and columns.nodes[row] is not None and not (is_counted or proxy.ended):
+            columns.book(proxy.source, proxy.local_node, proxy.requests)
+            booked.setdefault(row, []).append(proxy.requests)
+    return booked
+
+
 def add_pod_requests(total: Counter[str], requests: Resources, count: int = 1) -> None:
     """Add the requests of `count` identical pods to `total`, and add `count` to `total[PODS]`."""
     for name, amount in requests.items():

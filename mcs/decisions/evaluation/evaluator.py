@@ -19,6 +19,7 @@ import numpy as np
 
 from mcs.decisions.capacity.node_chooser import NodeChoice, NodeChooser, PreparedScoring
 from mcs.decisions.capacity.node_filter import add_required_affinity_term
+from mcs.decisions.capacity.placed_pods import book_unrecorded_bindings
 from mcs.decisions.capacity.preemptible import RunningPods
 from mcs.decisions.capacity.scores import EXCLUDED, ClusterFit, ClusterRanking
 from mcs.decisions.capacity.shapes import PassFlags, PodShapeCapacity
@@ -91,6 +92,7 @@ class Evaluator:
         clusters: The names of the targets, sorted.
         silent: The targets that have missed heartbeats, but are not excluded as lost or stopped.
             They get a pod of another cluster only if it fits nowhere else.
+        unrecorded: The requests of the bound pods that the inventory lacks, by the row of the node.
         queue: The order of the waiting pods.
         limits: The constraint that applies the resource limits of each source. It is exposed
             because reservations also count against these limits.
@@ -113,6 +115,7 @@ class Evaluator:
         ).intersection(self.clusters)
         self.real = NodeChooser(state, state.inventory, self.clusters, is_private=is_private)
         self.scores = self.real.scores
+        self.unrecorded = book_unrecorded_bindings(state, self.scores.columns)
         self.running = RunningPods(state, self.scores)
         self.queue = create_queue(state)
         self.booking_count = self.work = 0

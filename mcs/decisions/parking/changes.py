@@ -54,6 +54,7 @@ class ChangeTracker:
         self._settings: object = None
         self._seen_deferrals = self._seen_pods = self._seen_rows = self._seen_new_rows = -1
         self._overcommitments: dict[int, list[Resources]] = {}
+        self._unrecorded: dict[int, list[Resources]] = {}
         self._has_victims: dict[tuple[int, ...], PassFlags] = {}
         self._reservations: dict[str, _SeenReservation] = {}
 
@@ -81,6 +82,7 @@ class ChangeTracker:
         self._seen_pods, self._seen_rows = queue.changes.count, columns.reported.count
         self._seen_new_rows = growth.scores.columns.reported.count if growth else -1
         self._overcommitments = columns.overcommitments
+        self._unrecorded = evaluator.unrecorded
 
     def park(self, evaluator: Evaluator, refusal: Refusal) -> None:
         """Park a class that could not be placed, and track the changes that could let it fit."""
@@ -212,6 +214,8 @@ class ChangeTracker:
         for number in clusters:
             self.rows.update(range(columns.rows[number].start, columns.rows[number].stop))
         self.rows.update(_list_changed_rows(columns, self._seen_rows))
+        if self._unrecorded != evaluator.unrecorded:
+            self.rows.update(row for row in self._unrecorded if columns.nodes[row] is not None)
 
     def _follow_new_nodes(self, columns: CapacityColumns) -> None:
         if rows := _list_changed_rows(columns, self._seen_new_rows):
