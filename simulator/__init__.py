@@ -17,6 +17,7 @@ modules are:
     checkers               independent checks of the invariants I1 to I11 and I13 to I15
     hidden_rules           a cluster with rules that mcs does not know
     guarantee              predicts the outcome of pods in such clusters, and checks I12
+    volumes                creates and mounts claims, and checks I17
 
 The `mcs` package never imports the simulator, and the wheel does not contain it.
 """

@@ -17,7 +17,8 @@ class ActiveFaults:
         requests: The percentage of requests between processes that are lost or duplicated.
         lost_requests: Whether all requests to other processes are lost, by process.
         api: The percentage of API server requests that fail, by cluster.
-        late_writes_s: The maximum delay of the changes to pods that time out, by cluster.
+        late_writes_s: The maximum delay of the writes that time out, by cluster.
+        watch_delays_s: The maximum delay of each watch event, by cluster and name of the kind.
         no_pods: The clusters in which requests to create a pod fail. The value says whether the pod
             is created despite the error.
         counts: How often each kind of fault has occurred. The keys are stored in campaign journals.
@@ -32,6 +33,7 @@ class ActiveFaults:
         self.lost_requests: dict[str, bool] = {}
         self.api: dict[str, int] = {}
         self.late_writes_s: dict[str, float] = {}
+        self.watch_delays_s: dict[tuple[str, str], float] = {}
         self.no_pods: dict[str, bool] = {}
         self.counts: Counter[str] = Counter()
 
@@ -51,4 +53,5 @@ class ActiveFaults:
         self.lost_requests.clear()
         self.api.clear()
         self.late_writes_s.clear()
+        self.watch_delays_s.clear()
         self.no_pods.clear()

@@ -43,6 +43,8 @@ class ClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
         limits: The millicores of `cpu` and the number of `pods` that each other source may use.
         schema: If not 0, an older event schema that the agents use even after an upgrade.
         nominates: Whether the kube-scheduler saves preempted capacity for the preempting pod.
+        disks: Whether a disk belongs to a `node` or to the `cluster`, or empty for no storage.
+        lacks_claim_policy: Whether the admission policy `mcs-claim-hold` is missing.
     """
 
     name: str
@@ -63,6 +65,8 @@ class ClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
     limits: dict[str, int] = {}
     schema: int = 0
     nominates: bool = False
+    disks: str = ""
+    lacks_claim_policy: bool = False
 
 
 def list_process_names(clusters: tuple[ClusterPlan, ...], schedulers: int) -> list[str]:

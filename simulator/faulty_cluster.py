@@ -13,6 +13,7 @@ from typing import Any, Final, cast
 
 from mcs.errors import Busy, ClusterError, Conflict, Expired, Unreachable
 from mcs.kubernetes.kinds import PODS, Kind
+from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUMES
 from mcs.ports import Cluster, WatchEvent
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.api_server.registry import Request
@@ -92,12 +93,14 @@ class _FaultyCluster(CallInterceptor):
         if (error := self._draw_error(Expired("too old resource version", code=410))) is not None:
             raise error
         async with self._api.watch(kind, **options) as events:
-            yield self._relay_while_running(events)
+            yield self._relay_while_running(kind, events)
 
     async def _relay_while_running(
-        self, events: AsyncIterator[WatchEvent[Any]]
+        self, kind: Kind[Any], events: AsyncIterator[WatchEvent[Any]]
     ) -> AsyncIterator[WatchEvent[Any]]:
         async for event in events:
+            if max_s := self._faults.watch_delays_s.get((self._api.name, kind.name)):
+                await asyncio.sleep(self._instance.random.uniform(0, max_s))
             await self._instance.wait_until_running()
             yield event
 
@@ -124,8 +127,8 @@ class _FaultyCluster(CallInterceptor):
     def _draw_late_write_s(self, call: Call) -> float:
         """Return how long after its timeout a request takes effect, or 0 if it is on time."""
         random, max_s = self._instance.random, self._faults.late_writes_s.get(self._api.name, 0)
-        changes_pod = call.method in _WRITES and call.arguments[0] is PODS
-        if not max_s or not changes_pod or _is_pod_creation(call) or random.random() < 0.5:
+        can_be_late = call.method in _WRITES and call.arguments[0] in {PODS, VOLUME_CLAIMS, VOLUMES}
+        if not max_s or not can_be_late or _is_pod_creation(call) or random.random() < 0.5:
             return 0.0
         return random.uniform(0, max_s)
 

@@ -19,6 +19,7 @@ from simulator.cluster_plan import ClusterPlan
 from simulator.group_plan import DisruptGroup, GroupWorkload, UpdateGroup
 from simulator.plan_item import Item
 from simulator.timings import ORDINARY, SHORT, Timings
+from simulator.volume_plan import VolumeOperation
 
 BAD_FRAME_KINDS: Final = 9
 """Number of different kinds of `BadFrame`."""
@@ -443,7 +444,7 @@ class ApiErrors(Item, frozen=True, kw_only=True):
 
 
 class LateWrites(Item, frozen=True, kw_only=True):
-    """A fault in which half of mcs's changes to pods time out, and take effect afterward.
+    """A fault in which half of mcs's changes to pods and storage time out, but take effect.
 
     The API server executes such a request up to `delay_s` seconds after mcs has given up on it.
     """
@@ -519,6 +520,7 @@ Operation = (
     | ReleasePod
     | OpenGate
     | Administration
+    | VolumeOperation
 )
 Fault = (
     Kill
@@ -591,7 +593,13 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def timings(self) -> Timings:
         """The timeouts and intervals of the run."""
-        return SHORT if self.failover or self.hidden_rules or self.groups else ORDINARY
+        is_short = self.failover or self.hidden_rules or self.groups or self.has_volumes
+        return SHORT if is_short else ORDINARY
+
+    @property
+    def has_volumes(self) -> bool:
+        """Whether the clusters have storage, so that the run checks I17."""
+        return any(cluster.disks for cluster in self.clusters)
 
     @property
     def groups(self) -> list[GroupWorkload]:

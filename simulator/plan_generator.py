@@ -21,6 +21,7 @@ from simulator.hidden_rules_generator import generate_hidden_rules_plan
 from simulator.hotspots import Hotspots
 from simulator.plan import Fault, Hostile, Plan, StrayDecision
 from simulator.reservations_generator import add_reservations, generate_starvation_plan
+from simulator.volumes_generator import generate_volumes_plan
 from simulator.workload_generator import (
     WorkloadGenerator,
     add_competing_pods,
@@ -44,6 +45,7 @@ FIRST_FULL_FLEET_SEED: Final = 40_000_000
 FIRST_GROUPS_SEED: Final = 50_000_000
 """The first seed whose pod groups have controllers, and are disrupted while they run."""
 FIRST_FAILOVER_SEED: Final = 60_000_000
+FIRST_VOLUMES_SEED: Final = 70_000_000
 
 # Every 40th seed loses acknowledged messages, and every 25th seed has no faults at all.
 _DATA_LOSS_PERIOD: Final = 40
@@ -65,8 +67,10 @@ def generate_plan(seed: int) -> Plan:
     and seeds from `FIRST_RESERVATIONS_SEED` on produce plans with node reservations. Seeds from
     `FIRST_FULL_FLEET_SEED` on produce a full fleet with a backlog, and seeds from
     `FIRST_GROUPS_SEED` on produce disrupted pod groups. From `FIRST_FAILOVER_SEED` on, a target
-    fails just as pods are placed there.
+    fails just as pods are placed there, and from `FIRST_VOLUMES_SEED` on, pods mount claims.
     """
+    if seed >= FIRST_VOLUMES_SEED:
+        return generate_volumes_plan(seed, _create_random(seed, "volumes"))
     if seed >= FIRST_FAILOVER_SEED:
         return generate_failover_plan(seed, _create_random(seed, "failover"))
     if seed >= FIRST_GROUPS_SEED:

@@ -13,7 +13,7 @@ from mcs.kubernetes.kinds import PODS
 from simulator.checkers import Violation
 from simulator.checkers.object_history import list_other_gates
 from simulator.losses import MessageLoss
-from simulator.plan import BadAppends
+from simulator.plan import BadAppends, LateWrites
 from simulator.users import ENDED, Users
 from simulator.world import World
 
@@ -64,6 +64,9 @@ async def check_recovery(
         await _wait_for_loss_report(world, losses)
         check_safety(world)
         return
+    if world.plan.has_volumes:
+        await _check_volumes(world, users, checking)
+        return
     if world.plan.hidden_rules or world.plan.groups:
         await (_check_groups if world.plan.groups else _check_guarantee)(world, users)
         checking.cancel()
@@ -96,13 +99,14 @@ def check_safety(world: World) -> None:
     """Check the invariants that must hold even after the log has lost messages.
 
     These are I1, I7, I10, and the part of I6 that forbids a process to append if it knows of a lost
-    message.
+    message. A plan with volumes continues with an empty log, so only I10 and I17 apply to it.
 
     Raises:
         Violation: One of these invariants does not hold.
     """
+    invariants = {"I10", "I17"} if world.plan.has_volumes else {"I1", "I6", "I7", "I10"}
     for violation in world.checkers.violations.found:
-        if violation.invariant in {"I1", "I6", "I7", "I10"}:
+        if violation.invariant in invariants:
             raise violation
 
 
@@ -133,6 +137,22 @@ async def _check_groups(world: World, users: Users) -> None:
     users.groups.delete_workloads()
     await _wait_for_lost_appends(world)
     await _wait_until_settled(world, users)
+
+
+async def _check_volumes(world: World, users: Users, checking: asyncio.Task[None]) -> None:
+    """Wait until all pods and claims have their outcomes, and then run the final checks."""
+    late = [fault for fault in world.plan.faults if isinstance(fault, LateWrites)]
+    last_write_s = max((each.at_s + each.for_s + each.delay_s for each in late), default=0)
+    await asyncio.sleep(last_write_s - world.clock.monotonic())
+    await users.claims.wait_for_outcomes()
+    _check_no_false_loss(world)
+    if world.checkers.journal.damaged:
+        check_safety(world)
+        return
+    await _wait_for_lost_appends(world)
+    await _wait_until_settled(world, users)
+    checking.cancel()
+    world.checkers.check_end()
 
 
 async def _wait_for_lost_appends(world: World) -> None:

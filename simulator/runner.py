@@ -45,7 +45,7 @@ class RunResult(msgspec.Struct, kw_only=True):
         events: The number of frames in the log.
         pods: The number of proxies that were created.
         fault_counts: How often each kind of fault occurred.
-        mechanisms: The mechanisms behind I12 to I16 that the run has reached.
+        mechanisms: The mechanisms behind I12 to I17 that the run has reached.
         notes: The trace entries that are not in the log. Set only if the run failed or was traced.
         log: The messages of both streams. Set only if the run failed or was traced.
     """

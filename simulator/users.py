@@ -62,6 +62,8 @@ from simulator.plan import (
     Upgrade,
 )
 from simulator.replica_manifests import add_replica_fields
+from simulator.volume_plan import VolumeOperation
+from simulator.volumes.claim_users import ClaimUsers
 from simulator.world import World
 
 RETRY_INTERVAL_S: Final = 0.5
@@ -82,16 +84,21 @@ class Users:
         jobs: The names of the unfinished Jobs and streams and of the uncreated probes, which the
             recovery phase must wait for.
         groups: The owners of the workloads for which the run checks I16.
+        claims: The users of the claims for which the run checks I17.
     """
 
     def __init__(self, world: World, fault_phase: FaultPhase) -> None:
         self.jobs: set[str] = set()
         self.groups = GroupOwners(world)
+        self.claims = ClaimUsers(world, fault_phase)
         self._world, self._fault_phase = world, fault_phase
         self._are_streams_stopped = False
 
     async def perform(self, item: Operation) -> None:
         """Perform an operation, and return when all of its steps are done."""
+        if isinstance(item, VolumeOperation):
+            await self.claims.perform(item)
+            return
         match item:
             case PodStream():
                 self.jobs.add(item.name)

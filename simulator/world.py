@@ -46,6 +46,7 @@ from simulator.process_instance import Network, ProcessInstance
 from simulator.process_log import ProcessLog, ProcessObserver
 from simulator.processes import Process, StartedProcess
 from simulator.starvation import StarvationChecker
+from simulator.storage_cluster import ClusterWithStorage
 
 MAX_CLOCK_SKEW_S = 5.0
 """Maximum offset of a process's wall clock from the true time."""
@@ -259,6 +260,8 @@ class World:
 
     def _create_cluster(self, plan: ClusterPlan) -> SimulatedCluster:
         random = self.create_random(plan.name)
+        if plan.disks:
+            return ClusterWithStorage(plan, self.clock, self.keys, random)
         if not self.plan.hidden_rules:
             return SimulatedCluster(plan, self.clock, self.keys, random)
         cluster = ClusterWithHiddenRules(plan, self.clock, self.keys, random, self.plan.probes)

@@ -2,7 +2,7 @@
 
 The invariants are listed in docs/contributing/architecture.md. I12 and the deadlines of I13 depend
 on the plan of a run, so `simulator.guarantee` and `simulator.starvation` check them. For the same
-reason, `simulator.groups` checks I16.
+reason, `simulator.groups` checks I16, and `simulator.volumes` checks I17.
 
 The checkers observe mcs from the outside. They see the API servers, the event log, and the reads
 and writes of each process. Each module checks one group of rules, which its docstring lists. The

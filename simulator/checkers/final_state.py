@@ -13,9 +13,10 @@ from collections.abc import Collection, Iterator
 from mcs.events.subjects import CAPACITY, PROXY
 from mcs.projections.state import State
 from mcs.quantities import Resources
+from mcs.testing.storage.objects import get_claim_names
 from simulator.checkers.free_capacity import FreeCapacity, get_exit_codes
 from simulator.checkers.logged_decisions import LoggedDecisions
-from simulator.checkers.object_history import ENDED, ObjectHistory, TrackedPod, uses_volume_claim
+from simulator.checkers.object_history import ENDED, ObjectHistory, TrackedPod
 from simulator.checkers.reference_state import ReferenceState
 from simulator.checkers.violations import Violations
 from simulator.checkers.waiting_reasons import WaitingReasonChecker
@@ -43,8 +44,9 @@ class FinalStateChecker:
                 violations.add("I2", f"proxy {proxy} {problem}")
         for delegates in self._history.delegates.values():
             for delegate in delegates:
-                if delegate.cluster != delegate.source and uses_volume_claim(
-                    delegate.manifest["spec"]
+                if delegate.cluster != delegate.source and any(
+                    not name.startswith(f"mcs-{delegate.source}-")
+                    for name in get_claim_names(delegate.manifest).values()
                 ):
                     violations.add("I2", f"delegate {delegate} uses the claim of another cluster")
                 source_exists = delegate.source in self._history.nodes

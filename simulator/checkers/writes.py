@@ -14,7 +14,8 @@
   finalizer while it waits without a gate, or if no scheduler reacts to its deletion.
 - I7: mcs evicts a pod only after its gang was withdrawn for having started in part.
 - I7: mcs deletes a virtual node only after its cluster was removed and no proxy is bound to it.
-  Apart from its own Secret copies, DelegateSets, Events and Leases, it deletes nothing else.
+  Apart from its own Secret copies, DelegateSets, Events, Leases, guest claims and placeholders, it
+  deletes nothing else.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from simulator.checkers.violations import Violations
 
 _OWNED_KINDS = {"Secret", "DelegateSet"}
 """The kinds of objects that mcs creates, and may therefore delete without a decision."""
+_STORAGE_KINDS = {"PersistentVolume", "PersistentVolumeClaim"}
 _NO_DECISION_S = 19.9
 """The 20 seconds for which an agent waits for a scheduler, minus a margin for rounding."""
 _PHASE_ORDER = {"Pending": 0, "Running": 1, "Succeeded": 2, "Failed": 2}
@@ -156,6 +158,9 @@ class WriteChecker:
         if request.subresource == "eviction" and request.body is not None:
             self._check_eviction(process, request.body["deleteOptions"]["preconditions"]["uid"])
         if request.verb != "delete":
+            return
+        if request.kind.name in _STORAGE_KINDS and request.name.startswith("mcs-"):
+            # I17 checks these deletions by their effect on the disks.
             return
         if request.kind is NODES:
             self._check_node_deletion(process, cluster, request.name)

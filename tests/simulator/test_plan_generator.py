@@ -25,6 +25,7 @@ from simulator.plan_generator import (
     FIRST_HIDDEN_RULES_SEED,
     FIRST_HOSTILE_SEED,
     FIRST_RESERVATIONS_SEED,
+    FIRST_VOLUMES_SEED,
     generate_plan,
 )
 
@@ -32,6 +33,7 @@ SEEDS = range(400)
 HIDDEN_RULES_SEEDS = range(FIRST_HIDDEN_RULES_SEED, FIRST_HIDDEN_RULES_SEED + 200)
 RESERVATIONS_SEEDS = range(FIRST_RESERVATIONS_SEED, FIRST_RESERVATIONS_SEED + 100)
 FULL_FLEET_SEEDS = range(FIRST_FULL_FLEET_SEED, FIRST_FULL_FLEET_SEED + 50)
+VOLUMES_SEEDS = range(FIRST_VOLUMES_SEED, FIRST_VOLUMES_SEED + 50)
 
 
 def test_each_seed_produces_a_different_reproducible_simulation_plan():
@@ -47,6 +49,7 @@ def test_plan_survives_a_json_round_trip():
         *HIDDEN_RULES_SEEDS[:20],
         *RESERVATIONS_SEEDS[:20],
         *FULL_FLEET_SEEDS,
+        *VOLUMES_SEEDS,
     ):
         plan = generate_plan(seed)
         assert msgspec.json.decode(msgspec.json.encode(plan), type=Plan) == plan
@@ -57,6 +60,7 @@ def test_every_kind_of_operation_and_fault_is_generated():
     seeds = (*SEEDS, *hostile_seeds, *HIDDEN_RULES_SEEDS, *RESERVATIONS_SEEDS, *FULL_FLEET_SEEDS)
     plans = [generate_plan(seed) for seed in seeds]
     plans += [generate_plan(FIRST_GROUPS_SEED + offset) for offset in range(100)]
+    plans += [generate_plan(seed) for seed in VOLUMES_SEEDS]
     assert {type(item) for plan in plans for item in plan.workload} == set(Operation.__args__)
     plans += [generate_plan(FIRST_FAILOVER_SEED + offset) for offset in range(10)]
     assert {type(item) for plan in plans for item in plan.faults} == set(Fault.__args__)

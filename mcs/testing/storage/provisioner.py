@@ -37,6 +37,7 @@ class SimulatedDisk:
         cluster: The name of its cluster.
         name: The name of its volume.
         claim: The name of the claim for which it was provisioned.
+        size: Its first capacity, in bytes.
         pods: The pods whose containers have started with it, in order.
         is_deleted: Whether its data has been destroyed.
     """
@@ -44,6 +45,7 @@ class SimulatedDisk:
     cluster: str
     name: str
     claim: str
+    size: int
     pods: list[Pod] = field(default_factory=list, repr=False)
     is_deleted: bool = False
 
@@ -119,7 +121,9 @@ class SimulatedProvisioner:
             await self._clock.sleep(FAILURE_BACKOFF_S)
             return
         await self._api.create(VOLUMES, volume)
-        self.disks[name] = SimulatedDisk(self._api.name, name, claim["metadata"]["name"])
+        self.disks[name] = SimulatedDisk(
+            self._api.name, name, claim["metadata"]["name"], get_request(claim)
+        )
         await self._record(
             claim, "ProvisioningSucceeded", f"Successfully provisioned volume {name}"
         )

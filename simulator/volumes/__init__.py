@@ -1,0 +1,1 @@
+"""The users of claims, and the checks of their data (I17)."""

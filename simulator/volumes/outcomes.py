@@ -1,0 +1,140 @@
+"""The outcomes that pods and claims must reach after all faults have ended (I2).
+
+- A pod ends if some node has room for it, and has or can get all of its volumes.
+- Once all pods are gone, no claim is held or terminating. Each used claim is Bound, and has the
+  requested capacity unless consent was withdrawn.
+- A guest claim or volume remains only for a Bound claim or for retained data.
+
+A claim whose guest claim an administrator has deleted may stay unusable until its user deletes it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+import msgspec
+
+from mcs.kubernetes.kinds import NODES, Node
+from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUMES
+from mcs.kubernetes.volumes.locations import SELECTED_NODE
+from mcs.names import Keys
+from mcs.testing.api_server import Json
+from mcs.testing.storage.objects import (
+    get_annotation,
+    get_capacity,
+    get_request,
+    is_reachable,
+    is_terminating,
+)
+from simulator.storage_cluster import ClusterWithStorage
+from simulator.volume_plan import MountClaims
+from simulator.volumes.datasets import Dataset, DatasetChecker
+
+
+class VolumeOutcomes:
+    """A view of all clusters that shows which outcomes are still missing."""
+
+    def __init__(
+        self, clusters: Mapping[str, ClusterWithStorage], datasets: DatasetChecker, keys: Keys
+    ) -> None:
+        self._clusters, self._datasets, self._keys = clusters, datasets, keys
+
+    def list_claims(self, *, guests: bool) -> list[tuple[ClusterWithStorage, Json, Dataset]]:
+        """List the guest claims or the users' claims, each with its cluster and dataset."""
+        return [
+            (cluster, claim, dataset)
+            for cluster in self._clusters.values()
+            for claim in cluster.api.objects(VOLUME_CLAIMS)
+            if (dataset := self._datasets.find(get_request(claim)))
+            and guests == (dataset.cluster != cluster.name)
+        ]
+
+    def could_run(self, pod: MountClaims) -> bool:
+        """Return whether some node has room for a pod, and has or can get all of its volumes."""
+        source = self._clusters[pod.cluster]
+        claims = [
+            (claim, dataset)
+            for cluster, claim, dataset in self.list_claims(guests=False)
+            if cluster is source
+            and dataset.name in pod.claims
+            and not (is_terminating(claim) or dataset.destroyed_in)
+        ]
+        if len(claims) < len(pod.claims):
+            return False
+        allowed = [each for each in self._clusters.values() if "target" in each.plan.roles]
+        if pod.plain and not any(self._is_remote(source, claim) for claim, _ in claims):
+            allowed = [source]
+        return any(
+            all(self._can_mount(cluster, node, *claim) for claim in claims)
+            for cluster in allowed
+            for node in cluster.nodes
+            if pod.pin in {"", cluster.name} and cluster.sizes[node] >= pod.milli
+        )
+
+    def list_leftovers(self) -> Iterator[str]:
+        """Yield what mcs has yet to do to claims and volumes after all pods are gone."""
+        bound = []
+        for source, claim, dataset in self.list_claims(guests=False):
+            is_bound = claim["status"]["phase"] == "Bound"
+            bound += [dataset] * is_bound
+            metadata = claim["metadata"]
+            if is_terminating(claim):
+                yield f"the deletion of {dataset}"
+            elif dataset.destroyed_in:
+                continue
+            elif self._keys.claim_hold in {*metadata.get("labels", ()), *metadata["finalizers"]}:
+                yield f"the end of the hold on {dataset}"
+            elif dataset.disk and not is_bound:
+                yield f"the binding of {dataset}"
+            elif (
+                dataset.disk
+                and get_capacity(claim["status"]) < get_request(claim)
+                and _has_consent(source, self._clusters[dataset.disk.cluster])
+            ):
+                yield f"the expansion of {dataset}"
+        for cluster, guest, dataset in self.list_claims(guests=True):
+            is_elsewhere = dataset.disk is not None and dataset.disk.cluster != cluster.name
+            state = guest["metadata"]["labels"].get(self._keys.guest_state_label)
+            is_kept = dataset in bound or (dataset.is_retained and dataset.is_discarded)
+            if is_elsewhere or not is_kept or state == "abandoned":
+                yield f"the deletion of the {state} guest claim in {cluster.name} for {dataset}"
+        for cluster in self._clusters.values():
+            for volume in cluster.api.objects(VOLUMES):
+                owner = self._datasets.find(get_capacity(volume["spec"]))
+                if owner is None or not (owner in bound or owner.is_retained):
+                    yield f"the deletion of volume {cluster.name}/{volume['metadata']['name']}"
+
+    def _is_remote(self, source: ClusterWithStorage, claim: Json) -> bool:
+        volume = source.storage.objects.find_bound_volume(claim)
+        return volume is not None and source.storage.provisioner.find_disk(volume) is None
+
+    def _can_mount(
+        self, cluster: ClusterWithStorage, node: str, claim: Json, dataset: Dataset
+    ) -> bool:
+        """Return whether a node has or can get the volume for a user's claim."""
+        source = self._clusters[dataset.cluster]
+        if self._is_remote(source, claim):
+            return any(
+                _can_provide(cluster, node, guest)
+                for target, guest, owner in self.list_claims(guests=True)
+                if target is cluster and owner is dataset
+            )
+        if cluster is source:
+            return _can_provide(cluster, node, claim)
+        return (
+            source.storage.objects.waits_for_consumer(claim)
+            and not get_annotation(claim, SELECTED_NODE)
+            and not (source.plan.lacks_claim_policy or cluster.storage.provisioner.failure)
+            and _has_consent(source, cluster)
+        )
+
+
+def _has_consent(source: ClusterWithStorage, target: ClusterWithStorage) -> bool:
+    return source is target or (source.exports_claims and target.accepts_claims)
+
+
+def _can_provide(cluster: ClusterWithStorage, node: str, claim: Json) -> bool:
+    """Return whether a node has or can get the volume for a claim in the node's own cluster."""
+    if volume := cluster.storage.objects.find_bound_volume(claim):
+        return is_reachable(volume, msgspec.convert(cluster.api.find(NODES, node), Node))
+    return not cluster.storage.provisioner.failure
