@@ -95,7 +95,13 @@ def build_guest_claims_policy(agent_user: str, keys: Keys) -> list[Json]:
                 f"set the label {label} to {GuestState.USED}, or remove it. With any other value, "
                 "mcs could treat this claim as empty and delete it",
                 unless=f"{state} == {quote_cel(GuestState.USED)}",
-            )
+            ),
+            # Kubernetes copies the labels of an ephemeral volume's template, which a source writes.
+            build_refusing_validation(
+                f"a claim with an owner cannot be a guest claim. Remove the label {label} from the "
+                "claim or from its template",
+                unless="!has(dyn(object).metadata.ownerReferences)",
+            ),
         ],
         objects={"matchExpressions": [{"key": label, "operator": "Exists"}]},
     )

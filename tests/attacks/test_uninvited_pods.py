@@ -51,6 +51,7 @@ async def test_a_target_rejects_a_placement_from_a_source_that_the_namespace_lab
     [
         (SERVICE_ACCOUNTS, {"serviceAccountName": "x"}),
         (SERVICE_ACCOUNTS, {"serviceAccount": "x"}),
+        (SERVICE_ACCOUNTS, {"serviceAccountName": "x", "optional": True}),
         (CLAIMS, {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "x"}}]}),
     ],
 )

@@ -366,6 +366,14 @@ async def test_users_can_restore_a_guest_claim_but_cannot_mark_it_as_empty(case)
     await refused(case.agent.delete(case.guest), "delete only guest claims")
 
 
+async def test_an_ephemeral_volume_cannot_pose_as_a_guest_claim(case):
+    template = meta(labels=guest(state="used")["metadata"]["labels"]) | {"spec": claim()["spec"]}
+    volumes = [{"name": "u", "ephemeral": {"volumeClaimTemplate": template}}]
+    await case.admin.create(path(case.name), plain("mcs-c3", case.name, volumes=volumes))
+
+    await case.admin.wait(f"{case.namespace}/events", lambda found: "with an owner" in str(found))
+
+
 @pytest.mark.parametrize("role", ["source", "target"])
 async def test_an_agent_with_one_role_cannot_make_the_changes_of_the_other_role(plane, case, role):
     await case.agent.create(case.claims, guest())

@@ -295,7 +295,7 @@ async def list_all_objects(plane):
 
 @pytest.mark.needs("helm")
 @pytest.mark.kubernetes
-async def test_helm_upgrade_keeps_ca_bundles_and_uninstall_removes_all_objects():
+async def test_helm_upgrade_keeps_ca_bundles_and_uninstall_keeps_only_the_claim_hold_policy():
     async with ControlPlane("chart") as plane:
         await plane.add_nodes(1)
         before = await list_all_objects(plane)
@@ -311,6 +311,9 @@ async def test_helm_upgrade_keeps_ca_bundles_and_uninstall_removes_all_objects()
         deployments = await plane.api.items("/apis/apps/v1/namespaces/mcs-system/deployments")
         trusted = [each["clientConfig"].get("caBundle") for each in await webhooks(plane)]
         await release("uninstall", "mcs")
+        # A new release must adopt the policy that the first one has left behind.
+        await release("install", *agent)
+        await release("uninstall", "mcs")
         await plane.kubectl("delete", "namespace", "mcs-system")
 
         assert {
@@ -321,7 +324,11 @@ async def test_helm_upgrade_keeps_ca_bundles_and_uninstall_removes_all_objects()
         }
         assert len(trusted) == 9
         assert all(trusted), "the upgrade removed the CA bundles of the webhooks"
-        assert await list_all_objects(plane) == before
+        kept = {
+            f"{kind}.admissionregistration.k8s.io/mcs-claim-hold"
+            for kind in ("validatingadmissionpolicy", "validatingadmissionpolicybinding")
+        }
+        assert await list_all_objects(plane) == before | kept
 
 
 async def run_cert_controller(plane):

@@ -15,6 +15,7 @@ from mcs.kubernetes.json_data import Json
 CONFIG_MAP: Final = "ConfigMap"
 SECRET: Final = "Secret"  # noqa: S105 # the name of a kind, not a secret
 CLAIM: Final = "PersistentVolumeClaim"
+VOLUME: Final = "PersistentVolume"
 CLAIM_TEMPLATE: Final = "ResourceClaimTemplate"
 SERVICE_ACCOUNT: Final = "ServiceAccount"
 PRIORITY_CLASS: Final = "PriorityClass"
@@ -64,9 +65,15 @@ _DATA_SOURCE: Final[_FieldTree] = {"name": _NameField("")}
 _CLAIM: Final[_FieldTree] = {
     "storageClassName": _NameField(STORAGE_CLASS),
     "volumeAttributesClassName": _NameField("VolumeAttributesClass"),
+    "volumeName": _NameField(VOLUME),
     "dataSource": _DATA_SOURCE,
     "dataSourceRef": _DATA_SOURCE,
 }
+_LEGACY_CLASS: Final = "volume.beta.kubernetes.io/storage-class"
+# Only references to these kinds have the field `optional`. Elsewhere, the API server drops that
+# field and uses the object, so the field must not exempt the object from the target's checks.
+_OPTIONAL_KINDS: Final = (CONFIG_MAP, SECRET, _BUNDLE.kind)
+_KINDS_USABLE_IN_TARGETS: Final = (CLAIM, SERVICE_ACCOUNT, *CLASS_KINDS, *COPIED_KINDS)
 _DRIVERS: Final = ("cephfs", "cinder", "flexVolume", "iscsi", "rbd", "scaleIO", "storageos")
 _VOLUMES: Final[_FieldTree] = {
     "configMap": _CONFIG_MAP,
@@ -126,7 +133,9 @@ def find_object_references(parent: Json, tree: _FieldTree = _SPEC) -> Iterator[O
                     yield from find_object_references(item, inner)
         elif isinstance(value, str) and value:
             kind = inner.kind or str(parent.get("kind"))
-            optional = inner.optional or parent.get("optional") is True
+            optional = inner.optional or (
+                inner.kind in _OPTIONAL_KINDS and parent.get("optional") is True
+            )
             if (kind, value) not in PRESENT_IN_EVERY_CLUSTER:
                 dependency = Dependency(kind=kind, name=value, optional=optional)
                 yield ObjectNameReference(parent, field, dependency)
@@ -144,7 +153,37 @@ def list_pod_dependencies(spec: Json) -> tuple[Dependency, ...]:
         key = reference.dependency.kind, reference.dependency.name, occurrence
         if key not in by_key or not reference.dependency.optional:
             by_key[key] = reference.dependency
+    volumes = spec.get("volumes")
+    for volume in volumes if isinstance(volumes, list) else ():
+        template = _get_nested(volume, "ephemeral", "volumeClaimTemplate")
+        if template and _selects_existing_data(template):
+            name = f"(selected by volume {volume.get('name')})"
+            by_key[VOLUME, name, 0] = Dependency(kind=VOLUME, name=name)
     return tuple(by_key[key] for key in sorted(by_key))
+
+
+def _selects_existing_data(template: Json) -> bool:
+    """Return whether an ephemeral volume uses data that no kind and name in `_CLAIM` identify."""
+    spec, annotations = (
+        _get_nested(template, "spec"),
+        _get_nested(template, "metadata", "annotations"),
+    )
+    # A claim without a class can bind only to a volume that already exists.
+    has_no_class = annotations.get(_LEGACY_CLASS, spec.get("storageClassName")) == ""
+    # A target would mistake such a data source for an object that the pod may use.
+    has_ambiguous_source = any(
+        (source.get("namespace") or source.get("apiGroup"))
+        and source.get("kind") in _KINDS_USABLE_IN_TARGETS
+        for source in (_get_nested(spec, field) for field in ("dataSource", "dataSourceRef"))
+    )
+    return spec.get("selector") is not None or has_no_class or has_ambiguous_source
+
+
+def _get_nested(value: object, *fields: str) -> Json:
+    """Return the mapping at a path, or an empty mapping if the path is missing or malformed."""
+    for field in fields:
+        value = value.get(field) if isinstance(value, dict) else None
+    return value if isinstance(value, dict) else {}
 
 
 def find_account_name(dependencies: Iterable[Dependency]) -> str:

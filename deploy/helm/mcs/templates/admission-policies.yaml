@@ -149,6 +149,10 @@ spec:
     message: set the label {{ .Values.domain }}/guest to used, or remove it. With any other value, mcs could
       treat this claim as empty and delete it
     reason: Forbidden
+  - expression: '!has(dyn(object).metadata.ownerReferences)'
+    message: a claim with an owner cannot be a guest claim. Remove the label {{ .Values.domain }}/guest
+      from the claim or from its template
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
