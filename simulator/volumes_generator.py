@@ -8,6 +8,7 @@ from typing import Final
 
 from simulator.cluster_plan import ClusterPlan
 from simulator.fault_generator import FaultGenerator
+from simulator.older_agents import LAST_SCHEMA_WITHOUT_VOLUMES
 from simulator.plan import (
     ApiDown,
     ApiErrors,
@@ -44,7 +45,6 @@ from simulator.volume_plan import (
 
 _FIRST_PODS_S: Final = 5.0
 _FAULT_PHASE_S: Final = 28.0
-_SCHEMA_WITHOUT_VOLUMES: Final = 14
 
 
 def generate_volumes_plan(seed: int, random: Random) -> Plan:
@@ -60,7 +60,7 @@ def generate_volumes_plan(seed: int, random: Random) -> Plan:
         workload.append(LoseLog(at_s=generator.draw_time_s()))
     elif seed % 10 == 8:
         at_s, for_s = random.uniform(1, 8), random.uniform(0.5, 4)
-        workload.append(Upgrade(at_s=at_s, for_s=for_s, agents=_SCHEMA_WITHOUT_VOLUMES))
+        workload.append(Upgrade(at_s=at_s, for_s=for_s, agents=LAST_SCHEMA_WITHOUT_VOLUMES))
     return Plan(
         seed=seed,
         clusters=generator.clusters,

@@ -40,7 +40,7 @@ from simulator.guarantee import GuaranteeChecker
 from simulator.hidden_rules import ClusterWithHiddenRules, WebhookUnavailable
 from simulator.mechanisms import MechanismRecorder
 from simulator.nats.server import MemoryNats
-from simulator.older_agents import create_older_controllers
+from simulator.older_agents import create_older_controllers, limit_permissions
 from simulator.plan import Plan, Upgrade
 from simulator.process_instance import Network, ProcessInstance
 from simulator.process_log import ProcessLog, ProcessObserver
@@ -404,6 +404,7 @@ class World:
         schema = cluster.plan.schema if name in self.upgraded else self._initial_agent_schema
         controllers = create_older_controllers(schema) if schema else CONTROLLERS
         has_pool = cluster.plan.machines and cluster.plan.declares_pool
+        api = connect_faulty_cluster(instance, cluster.api, self.faults, self.observer, name)
         agent = Agent(
             AgentSettings(
                 cluster=cluster.name,
@@ -412,7 +413,7 @@ class World:
                 pools=(cluster.machines.stated(),) if has_pool else (),
                 reservable_percent=cluster.plan.reservable_percent,
             ),
-            cluster=connect_faulty_cluster(instance, cluster.api, self.faults, self.observer, name),
+            cluster=limit_permissions(api, schema),
             log=log,
             requests=log,
             sealing=PlainSealing(instance.name),

@@ -23,12 +23,12 @@ READABLE_SUBJECTS: Final[Mapping[str, Sequence[str]]] = {
     "source": (
         *("mcs.obs.*.cluster", "mcs.obs.*.delegate.{name}", "mcs.dec.*.{name}", "mcs.dec._._"),
         "mcs.obs.{name}.*",
-        *("mcs.ctl.*.{name}.resync", "mcs.ctl.*.{name}.results"),
+        *("mcs.ctl.*.{name}.resync", "mcs.ctl.*.{name}.results", "mcs.ctl.*.{name}.guests"),
     ),
     "target": (
         *("mcs.dec.{name}.*", "mcs.dec._._", "mcs.obs.{name}.>", "mcs.obs.*.cluster"),
         *("mcs.ctl.*.{name}.dependency", "mcs.ctl.*.{name}.evict", "mcs.ctl.*.{name}.manifests"),
-        "mcs.ctl.*.{name}.services",
+        *("mcs.ctl.*.{name}.services", "mcs.ctl.*.{name}.claims"),
     ),
     "scheduler": ("mcs.obs.>", "mcs.dec.>", "mcs.ctl.*._scheduler.resync"),
 }
