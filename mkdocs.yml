@@ -81,6 +81,7 @@ nav:
       - workloads/services.md
       - workloads/reach-remote-pods.md
       - workloads/identity.md
+      - workloads/volumes.md
       - workloads/storage-and-secrets.md
       - workloads/kubectl.md
       - workloads/remote-pods.md
