@@ -6,7 +6,7 @@ joins both reports, and also shows each report whose counterpart is missing.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from enum import StrEnum
 from typing import Final
 
@@ -14,16 +14,9 @@ import msgspec
 from msgspec.structs import replace
 
 from mcs.events.constraints import HOSTNAME_LABEL, NodeSelectorTerm, Requirement
-from mcs.events.volumes import (
-    GUEST_CLAIM,
-    SOURCE_CLAIM,
-    ClaimState,
-    GuestState,
-    ReportedClaim,
-    ReportedGuestClaim,
-    format_claim_scope,
-    parse_report,
-)
+from mcs.events.volumes import ClaimState, GuestState, ReportedClaim, ReportedGuestClaim
+from mcs.projections import volumes
+from mcs.projections.claim_indexes import ClaimKey
 from mcs.projections.state import State
 
 _NODE_NAME_KEYS: Final = (HOSTNAME_LABEL, "metadata.name")
@@ -105,41 +98,31 @@ def list_claims(
         cluster: The cluster that stores their data.
     """
     rows, claimed = [], set()
-    for reporter, space, name, value in _list_reports(state, SOURCE_CLAIM, namespace):
-        if claim := parse_report(value, ReportedClaim):
-            rows.append(_build_row(state, reporter, space, name, claim))
-            claimed.add((reporter, claim.cluster, space, claim.guest, claim.guest_uid))
-    for reporter, space, name, value in _list_reports(state, GUEST_CLAIM, namespace):
-        guest = parse_report(value, ReportedGuestClaim)
-        if guest and (guest.source, reporter, space, name, guest.uid) not in claimed:
-            rows.append(_build_unclaimed_row(state, reporter, space, name, guest))
+    for reporter in state.objects.clusters:
+        for key, claim in volumes.list_claims(state, reporter).items():
+            rows.append(build_claim_row(state, key, claim))
+            if not claim.problem and volumes.find_guest(state, key, claim):
+                claimed.add(ClaimKey(claim.cluster, key.namespace, claim.guest))
+    for reporter in state.objects.clusters:
+        guests = volumes.list_guests(state, reporter).items()
+        rows += (
+            _build_unclaimed_row(state, key, each) for key, each in guests if key not in claimed
+        )
     return sorted(
-        (row for row in rows if source in {"", row.source} and cluster in {"", row.cluster}),
+        (
+            row
+            for row in rows
+            if source in {"", row.source}
+            and namespace in {"", row.namespace}
+            and cluster in {"", row.cluster}
+        ),
         key=lambda row: (row.namespace, row.name, row.source, row.is_unclaimed, row.guest),
     )
 
 
-def find_claim(state: State, source: str, namespace: str, name: str) -> ClaimRow | None:
-    """Return the row of a claim, or None if its source does not report the claim."""
-    value = state.objects.get(source, SOURCE_CLAIM, name, format_claim_scope(namespace, name))
-    claim = parse_report(value, ReportedClaim)
-    return None if claim is None else _build_row(state, source, namespace, name, claim)
-
-
-def _list_reports(state: State, kind: str, wanted: str) -> Iterator[tuple[str, str, str, str]]:
-    """Yield the reporting cluster, the namespace, the name and the value of each claim report."""
-    for cluster, scopes in state.objects.clusters.items():
-        for scope in scopes:
-            namespace, _, name = scope.partition("/")
-            if wanted in {"", namespace} and (
-                value := state.objects.get(cluster, kind, name, scope)
-            ):
-                yield cluster, namespace, name, value
-
-
-def _build_row(
-    state: State, source: str, namespace: str, name: str, claim: ReportedClaim
-) -> ClaimRow:
+def build_claim_row(state: State, key: ClaimKey, claim: ReportedClaim) -> ClaimRow:
+    """Return the row of a claim that a source has reported."""
+    source, namespace, name = key
     row = ClaimRow(
         source=source,
         namespace=namespace,
@@ -154,11 +137,10 @@ def _build_row(
     )
     if not row.is_in_target:
         return row
-    scope = format_claim_scope(namespace, claim.guest)
-    value = state.objects.get(claim.cluster, GUEST_CLAIM, claim.guest, scope)
-    guest = parse_report(value, ReportedGuestClaim)
-    # A source can report any name, and must not learn about the guest claims of other sources.
-    if guest is not None and (guest.source, guest.uid) == (source, claim.guest_uid):
+    if claim.problem:
+        # Any user can name the volume of another namespace, and must not learn its guest claim.
+        return replace(row, status=ClaimStatus.UNUSABLE, guest="")
+    if guest := volumes.find_guest(state, key, claim):
         return _check_target(state, _add_guest_details(row, guest), has_guest=True)
     return _check_target(state, row, has_guest=False)
 
@@ -173,16 +155,13 @@ def _check_target(state: State, row: ClaimRow, *, has_guest: bool) -> ClaimRow:
         return replace(row, status=ClaimStatus.CLUSTER_LOST, reason=f"{row.cluster} is lost")
     # The source's report of a hold can arrive before the target's report of the guest claim.
     if not has_guest and row.status is ClaimStatus.REMOTE and target.is_capacity_known:
-        reason = row.reason or f"its guest claim {row.guest} no longer exists in {row.cluster}"
+        reason = f"its guest claim {row.guest} no longer exists in {row.cluster}"
         return replace(row, status=ClaimStatus.VOLUME_MISSING, reason=reason)
-    if row.reason:
-        return replace(row, status=ClaimStatus.UNUSABLE)
     return row if has_guest else replace(row, reason=f"{row.cluster} has not reported the volume")
 
 
-def _build_unclaimed_row(
-    state: State, target: str, namespace: str, name: str, guest: ReportedGuestClaim
-) -> ClaimRow:
+def _build_unclaimed_row(state: State, key: ClaimKey, guest: ReportedGuestClaim) -> ClaimRow:
+    target, namespace, name = key
     members = state.membership.members
     source = members.get(guest.source)
     if source is None or source.removed:
@@ -190,7 +169,7 @@ def _build_unclaimed_row(
     elif source.lost or not source.is_capacity_known:
         reason = f"the current claims of {guest.source} are not known"
     else:
-        reason = f"no claim in {guest.source} refers to this volume"
+        reason = f"no claim in {guest.source} is bound to this volume"
     if members[target].lost:
         reason += f", and {target} is lost"
     may_have_data = guest.state in {GuestState.OPEN, GuestState.USED}

@@ -28,12 +28,17 @@ _UNAVAILABLE: Final = {
     Exclusion.AGENT_STOPPED: "the agent has stopped in {clusters}",
     Exclusion.CAPACITY_UNKNOWN: "the capacity of {clusters} is not known yet",
 }
-_NOT_CHOSEN: Final = {Exclusion.PINNED_ELSEWHERE, Exclusion.GROUP_ELSEWHERE}
+_NOT_CHOSEN: Final = {
+    Exclusion.PINNED_ELSEWHERE,
+    Exclusion.GROUP_ELSEWHERE,
+    Exclusion.VOLUME_ELSEWHERE,
+}
 # A summary omits the details of these exclusion reasons, because the details are commands or error
 # messages that are too long for one line.
 _LONG_DETAILS: Final = {
     Exclusion.BACKOFF,
     Exclusion.SOURCE_NOT_ACCEPTED,
+    Exclusion.STORAGE_NOT_ALLOWED,
     Exclusion.TARGET_NOT_ALLOWED,
 }
 

@@ -11,6 +11,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from mcs.query.listings.claims import ClaimRow
+
 DELETED: Final = "Deleted"
 """The status of a pod that no longer exists. All other statuses are values of `PodStatus`."""
 
@@ -75,6 +77,7 @@ class PodAnswer(msgspec.Struct, frozen=True, kw_only=True):
         advice: What the user can do, with one option in each item.
         expected_start: A sentence that says when a Pending pod is expected to start, if it can.
         clusters: The verdicts on a Pending pod, with the most promising cluster first.
+        claims: The pod's PersistentVolumeClaims, as in `mcs get claims`.
     """
 
     source: str
@@ -92,6 +95,7 @@ class PodAnswer(msgspec.Struct, frozen=True, kw_only=True):
     advice: tuple[str, ...] = ()
     expected_start: str = ""
     clusters: tuple[ClusterAnswer, ...] = ()
+    claims: tuple[ClaimRow, ...] = ()
 
 
 class PodGroupAnswer(msgspec.Struct, frozen=True, kw_only=True):

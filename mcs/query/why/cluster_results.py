@@ -18,7 +18,9 @@ from mcs.text.oversized_requests import correct_older_verdicts
 from mcs.text.styled_text import to_plain_text
 
 _CORDONS: Final = frozenset({Exclusion.CLUSTER_CORDONED, Exclusion.VIRTUAL_NODE_CORDONED})
-_ELSEWHERE: Final = frozenset({Exclusion.PINNED_ELSEWHERE, Exclusion.GROUP_ELSEWHERE})
+_ELSEWHERE: Final = frozenset(
+    {Exclusion.PINNED_ELSEWHERE, Exclusion.GROUP_ELSEWHERE, Exclusion.VOLUME_ELSEWHERE}
+)
 _RANKS: Final = {result: rank for rank, result in enumerate(ClusterResult)}
 
 
@@ -42,7 +44,7 @@ class ClassifiedVerdict(NamedTuple):
 
     @property
     def is_pod_tied_elsewhere(self) -> bool:
-        """Whether the pod must run in another cluster, because of its pin or its group."""
+        """Whether the pod must run in another cluster, because of its pin, group or claims."""
         return isinstance(self.row.verdict, Excluded) and self.row.verdict.reason in _ELSEWHERE
 
     def to_answer(self) -> ClusterAnswer:
@@ -63,7 +65,7 @@ def sort_clusters(clusters: Sequence[ClassifiedVerdict]) -> list[ClassifiedVerdi
 
     The clusters are sorted by category (Fits, Reserved, Full and so on), then by the scheduler's
     preference, and then by how little capacity is missing on their best node. Clusters that the
-    pod's pin or group rules out come last.
+    pod's pin, group or claims rule out come last.
     """
     return sorted(
         clusters,

@@ -24,6 +24,7 @@ from mcs.projections.nodes import NodeState
 from mcs.projections.prospective_nodes import build_prospective_node
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.projections.volumes import list_following_claims
 from mcs.quantities import PODS
 from mcs.query.status.stuck_pods import get_unreachable_reason
 from mcs.query.why.answer import ClusterAnswer, ClusterResult, Obstacle
@@ -114,11 +115,16 @@ class PendingPodDiagnosis:
             obstacle = group.explain_outdated_member() or self._explain_permanent_obstacle()
         obstacle = obstacle or group.explain_wait() or self._explain_temporary_obstacle()
         obstacle = group.add_next_step(obstacle)
-        pin = self._proxy.pinned_to
+        pin = "" if self._find_volume_cluster() else self._proxy.pinned_to
         if pin and obstacle.advice and any(each.is_pod_tied_elsewhere for each in self._clusters):
             unpin = f"Remove the clustername annotation, which allows only the cluster {pin}."
             return obstacle._replace(advice=(*obstacle.advice, unpin))
         return obstacle
+
+    def _find_volume_cluster(self) -> str:
+        """Return the target that has a volume of the pod, or ""."""
+        claims = list_following_claims(self._state, self._proxy).values()
+        return max((claim.cluster for claim in claims), default="")
 
     def _refine(self, cluster: ClassifiedVerdict) -> ClassifiedVerdict:
         """Reclassify a cluster as Excluded or TooSmall if it could not run the pod even when empty.
@@ -164,7 +170,8 @@ class PendingPodDiagnosis:
         large_enough = [each for each in allowed if self._list_large_nodes(each)]
         nodes = [node for each in allowed for node in self._list_nodes(each.name)]
         if nodes and not large_enough:
-            return _explain_oversized_request(self._proxy, nodes)
+            required = self._proxy.pinned_to or self._find_volume_cluster()
+            return _explain_oversized_request(self._proxy, nodes, required)
         cluster = (large_enough or allowed or self._clusters)[0]
         permanent = self._permanent.verdicts.get(cluster.name, cluster.row)
         exclusions = (
@@ -272,14 +279,23 @@ def _is_contested(row: ClusterVerdict) -> bool:
 
 
 def _get_advice(verdict: Verdict) -> tuple[str, ...]:
+    # Only a verdict that involves the node affinity of a volume has a detail.
+    if (
+        isinstance(verdict, Excluded)
+        and verdict.reason is Exclusion.NODE_AFFINITY
+        and verdict.detail
+    ):
+        return (
+            "Check that a node which can mount the volume exists, and that the pod may use it.",
+        )
     advice = _ADVICE.get(verdict.reason) if isinstance(verdict, Excluded) else None
     return (advice,) if advice else ()
 
 
-def _explain_oversized_request(proxy: Proxy, nodes: Sequence[NodeState]) -> Obstacle:
-    """Explain that none of the nodes that a pod may use is large enough for it."""
+def _explain_oversized_request(proxy: Proxy, nodes: Sequence[NodeState], cluster: str) -> Obstacle:
+    """Explain that no node is large enough for a pod, which may be restricted to `cluster`."""
     never = "It can never start as requested"
-    place = f"in {proxy.pinned_to}" if proxy.pinned_to else "in any cluster"
+    place = f"in {cluster}" if cluster else "in any cluster"
     largest = {
         name: max(node.allocatable.get(name, 0) for node in nodes)
         for name in proxy.requests.keys() - {PODS}

@@ -18,6 +18,7 @@ from mcs.projections.state import State
 from mcs.query.listings.pods import PodRow, PodStatus, build_pod_rows
 from mcs.query.status.stuck_pods import get_unreachable_reason
 from mcs.query.why.answer import DELETED, Obstacle, PodAnswer
+from mcs.query.why.claims import ClaimDiagnosis
 from mcs.query.why.groups import GroupDiagnosis
 from mcs.query.why.obstacles import RUN_CHECK, PendingPodDiagnosis
 from mcs.query.why.pod_state import describe_inferred_group, describe_pod_state
@@ -50,7 +51,7 @@ def answer_for_pod(
     rows = build_pod_rows(state, [proxy]) if proxy is not None else []
     if proxy is None or not rows:
         return None
-    (row,) = rows
+    (row,), claims = rows, ClaimDiagnosis(state, proxy)
     answer = PodAnswer(
         source=row.source,
         namespace=row.namespace,
@@ -63,6 +64,7 @@ def answer_for_pod(
         requests=dict(row.requests),
         created=row.created,
         summary="",
+        claims=tuple(claims.rows.values()),
     )
     if not proxy.is_awaiting_placement:
         own = Obstacle(
@@ -72,17 +74,19 @@ def answer_for_pod(
         )
         if row.status not in {PodStatus.SUCCEEDED, PodStatus.FAILED}:
             own = GroupDiagnosis(state, proxy).add_next_step(own)
+            own = own._replace(details=(*own.details, *claims.list_sentences()))
         return msgspec.structs.replace(
             answer, summary=own.summary, details=own.details, advice=own.advice
         )
     diagnosis = PendingPodDiagnosis(state, proxy, verdicts, own_namespace_only=own_namespace_only)
-    obstacle = diagnosis.find_obstacle()
-    details = [*obstacle.details, *_describe_wait(state, proxy)]
+    blocker = claims.find_obstacle()
+    obstacle = blocker or diagnosis.find_obstacle()
+    details = [*obstacle.details, *_describe_wait(state, proxy), *claims.list_sentences()]
     expected_start = ""
     if obstacle.ends_by_waiting:
         reserved = explain_reservations(state, uid, verdicts, own_namespace_only=own_namespace_only)
         details += map(to_plain_text, reserved.list_sentences())
-    if forecast is not None and (obstacle.ends_by_waiting or forecast.likely_s):
+    if forecast and not blocker and (obstacle.ends_by_waiting or forecast.likely_s):
         expected_start = f"It {format_forecast(forecast) or NO_FORECAST}."
     return msgspec.structs.replace(
         answer,

@@ -96,3 +96,11 @@ def test_claims_stay_listed_when_a_cluster_is_lost_and_removed(world):
     world.cycle()
     assert summarize(world) == [("in", "ClusterRemoved", "c2"), ("out", "Retained", "c3")]
     assert "may still have the claim" in list_claims(world.state, cluster="c3")[0].reason
+
+
+def test_a_claim_that_is_not_bound_to_the_volume_that_it_names_shows_nothing_of_it(world):
+    store(world, "data")
+    world.capacity("c1", claim("data", "remote", "c2", problem="not bound"))
+
+    rows = [(row.status, row.guest) for row in list_claims(world.state)]
+    assert rows == [("Unusable", ""), ("Retained", "mcs-c1-data")]
