@@ -42,6 +42,7 @@ from mcs.events.observations import (
 )
 from mcs.names import ALL_SOURCES, get_pool_of_prospective_node
 from mcs.planning.bindings import bind_pods, build_gone_event
+from mcs.planning.simulated_volumes import SimulatedVolumes
 from mcs.planning.target_scheduler import TargetScheduler, TargetSchedulerModel
 from mcs.planning.workload import NAMESPACE, ClusterDefinition
 from mcs.projections.decision_folds import fold_decision, fold_decisions
@@ -191,6 +192,7 @@ class SimulationEngine(ABC, Generic[Time]):
             Otherwise, a running pod exists in the state only as a booking.
         evicts_victims: Whether the victims of a preemption stop running.
         state: The scheduler's state, which the simulation modifies.
+        volumes: The volumes of the claims that have followed simulated pods.
         now: The simulated time since the start.
         runs: All runs so far, in the order of their start.
         running: The current run of each running pod, by uid.
@@ -205,6 +207,7 @@ class SimulationEngine(ABC, Generic[Time]):
     ) -> None:
         activate_current_schema(state)
         self.state = state
+        self.volumes = SimulatedVolumes(state)
         self._target_model = (
             None
             if target_scheduler is TargetScheduler.BOOKED
@@ -317,6 +320,7 @@ class SimulationEngine(ABC, Generic[Time]):
         self.runs.append(run)
         self._fruitless_reviews = 0
         self.running[uid] = run
+        self.volumes.provision_for_pod(uid, target)
         if (duration := self.get_duration(uid)) is not None:
             finish = partial(self._finish, run)
             self.call_at(self.now + duration, finish)

@@ -18,6 +18,7 @@ from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
 from mcs.decisions.constraints.runtime_classes import resolve_runtime_class
 from mcs.decisions.cycle import warm_up_caches
+from mcs.decisions.evaluation.evaluator import adapt_between_cycles
 from mcs.decisions.explanation import TrialCycle
 from mcs.decisions.placement.pod_decisions import build_pod_placed
 from mcs.events import subjects
@@ -31,14 +32,21 @@ from mcs.planning.ask.results import DryRunResult
 from mcs.planning.ask.source_cluster import SourceCluster
 from mcs.planning.ask.split_peers import note_split_peers
 from mcs.planning.ask.suggestions import suggest_smaller_requests
-from mcs.planning.ask.volume_rules import check_volume_rules
-from mcs.planning.engine import decide_until_stable, fold_simulated_observations
+from mcs.planning.ask.volume_rules import (
+    check_volume_rules,
+    describe_claim_locations,
+    locate_claims,
+)
+from mcs.planning.engine import (
+    activate_current_schema,
+    decide_until_stable,
+    fold_simulated_observations,
+)
 from mcs.planning.forecast import forecast_if_federation_is_small
 from mcs.planning.target_scheduler import TargetScheduler, TargetSchedulerModel
 from mcs.planning.workloads.rules import check_pod_count
 from mcs.planning.workloads.templates import PodTemplate
 from mcs.projections.group_runs import SETTLE_MS, merge_incomplete_runs
-from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.text.cluster_verdicts import ClusterVerdict, explain_verdicts
 from mcs.text.styled_text import build_text, wait
@@ -103,6 +111,7 @@ class _DryRun:
         self, state: State, templates: Sequence[PodTemplate], source: SourceCluster
     ) -> None:
         self._state, self._source, self._objects = state, source.name, source.objects
+        self._volumes = source.volumes
         self._own_namespace_only = source.visible_namespaces is not None
         # The queue sorts pods of the same age by UID. These UIDs sort after all real UIDs, and in
         # the order of the input.
@@ -141,6 +150,8 @@ class _DryRun:
         }
         for new in self.templates:
             new.starts |= {pod.uid: placed[pod.uid] for pod in new.pods if pod.uid in placed}
+            for uid, start in new.starts.items():
+                self._volumes.provision_for_pod(uid, start.cluster)
         check_pod_rules(self._state, self.templates, self._rules)
         check_volume_rules(self._objects, self.templates)
         note_split_peers(self.templates)
@@ -160,7 +171,11 @@ class _DryRun:
             scale_ups=Counter((start.cluster, pool) for start, pool in pools if pool),
             is_elected=new.is_elected,
             caveats=tuple(dict.fromkeys(new.caveats)),
-            notes=tuple(dict.fromkeys(new.notes)),
+            notes=(
+                *dict.fromkeys(new.notes),
+                *describe_claim_locations(self._state, new, self._volumes.provisioned),
+            ),
+            claims={key.name: at for key, at in locate_claims(self._state, new).items()},
         )
         unplaced = new.list_unplaced()
         if not unplaced:
@@ -230,6 +245,7 @@ class _DryRun:
         ]
         if not (ordinary and self._state.inventory.nodes.get(self._source)):
             return
+        activate_current_schema(self._state)
         warm_up_caches(self._state)
         scheduler = TargetSchedulerModel(self._state, TargetScheduler.DEFAULT)
         for new in sorted(ordinary, key=lambda new: (-new.pods[0].priority, not new.nodes)):
@@ -237,7 +253,7 @@ class _DryRun:
                 proxy = self._state.backlog.proxies[pod.uid]
                 proxy = resolve_runtime_class(self._state, proxy, self._source)
                 if pod.uid in new.nodes:
-                    node = self._check_required_node(proxy, new.nodes[pod.uid])
+                    node = self._check_required_node(pod.uid, new.nodes[pod.uid])
                 else:
                     choice = NodeChoice(self._source, "")
                     node = scheduler.choose_node(build_pod_placed(proxy, choice, proxy.name))
@@ -251,7 +267,7 @@ class _DryRun:
                     # The remaining pods are identical, so they do not fit either.
                     break
 
-    def _check_required_node(self, proxy: Proxy, name: str) -> str:
+    def _check_required_node(self, uid: str, name: str) -> str:
         """Return `name` if the pod can start on that node now, and otherwise "".
 
         The pod is a DaemonSet's pod or has a `nodeName`, so it starts even on a cordoned node.
@@ -260,8 +276,9 @@ class _DryRun:
         node = inventory.nodes[self._source].get(name)
         if node is None or not node.ready:
             return ""
-        room, _ = count_replicas(proxy.requests, node, inventory.get_used(self._source, name))
-        is_excluded = find_node_exclusion(proxy.constraints, assume_healthy(node))
+        pod = adapt_between_cycles(self._state, self._state.backlog.proxies[uid], self._source)
+        room, _ = count_replicas(pod.requests, node, inventory.get_used(self._source, name))
+        is_excluded = find_node_exclusion(pod.constraints, assume_healthy(node))
         return name if room and not is_excluded else ""
 
     def _name_conflict(self, row: ClusterVerdict) -> ClusterVerdict:

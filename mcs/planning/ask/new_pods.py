@@ -6,7 +6,7 @@ can then explain why they would wait, and predict preemption and scale-ups for t
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final, NamedTuple
@@ -14,8 +14,15 @@ from typing import Final, NamedTuple
 import msgspec
 
 from mcs.decisions.capacity.node_fit import count_replicas, find_node_exclusion
-from mcs.events.constraints import Constraints, NodeSelectorTerm, Requirement, Toleration
+from mcs.events.constraints import (
+    Constraints,
+    Dependency,
+    NodeSelectorTerm,
+    Requirement,
+    Toleration,
+)
 from mcs.events.observations import ProxyObserved
+from mcs.events.volumes import ReportedClaim
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL, needs_cluster_labels
 from mcs.kubernetes.objects.dependencies import CLAIM, CLAIM_TEMPLATE, PRIORITY_CLASS, RUNTIME_CLASS
 from mcs.kubernetes.pods.source_features import describe_required_features
@@ -23,7 +30,9 @@ from mcs.names import DEFAULT_DOMAIN, SCHEDULER_NAME
 from mcs.planning.ask.empty_federation import assume_healthy
 from mcs.planning.ask.source_cluster import SourceCluster, infer_keys
 from mcs.planning.workloads.templates import PodTemplate
+from mcs.projections.claim_indexes import ClaimKey
 from mcs.projections.state import State
+from mcs.projections.volumes import get_claim
 from mcs.quantities import Resources
 from mcs.text.amounts import format_iso_time
 
@@ -54,6 +63,7 @@ class NewPods:
         pods: The observations of the pods. The list is empty if mcs cannot judge the pods.
         is_elected: Whether mcs would place the pods.
         claims: The names of the PersistentVolumeClaims that all of the pods use.
+        reports: The known claims that any of the pods uses, as they were before the dry run.
         nodes: The fixed node of each pod that has a `nodeName` or belongs to a DaemonSet, by UID.
         starts: The places that the dry run has found so far, by UID.
         caveats: See `DryRunResult`.
@@ -65,6 +75,7 @@ class NewPods:
     pods: list[ProxyObserved]
     is_elected: bool
     claims: set[str]
+    reports: dict[ClaimKey, ReportedClaim]
     nodes: dict[str, str] = field(default_factory=dict)
     starts: dict[str, PredictedStart] = field(default_factory=dict)
     caveats: list[str] = field(default_factory=list)
@@ -95,6 +106,10 @@ def admit_pods(
         is_target=source.is_target,
     )
     first, reason = pods[0], source.explain_not_elected(template)
+    reports = _find_claims(state, source.name, pods)
+    has_fixed_node = template.per_node or template.spec.get("nodeName")
+    if not has_fixed_node and _would_be_adopted(pods, reports):
+        reason = ""
     priority = source.get_priority(template)
     missing = source.list_missing_objects(first.namespace, first.dependencies)
     new = NewPods(
@@ -115,6 +130,7 @@ def admit_pods(
             for each in first.dependencies
             if each.kind == CLAIM and each in pods[-1].dependencies
         },
+        reports=reports,
         caveats=_list_caveats(template, first, is_elected=not reason),
         notes=source.list_assumptions(first.namespace, first.dependencies),
     )
@@ -131,9 +147,27 @@ def admit_pods(
         msgspec.structs.replace(pod, uid=uid)
         for pod, uid in zip(new.pods, islice(uids, len(new.pods)), strict=True)
     ]
-    if template.per_node or template.spec.get("nodeName"):
+    if has_fixed_node:
         new.nodes = {pod.uid: _get_required_node(pod.constraints) for pod in new.pods}
     return new
+
+
+def _find_claims(
+    state: State, source: str, pods: Iterable[ProxyObserved]
+) -> dict[ClaimKey, ReportedClaim]:
+    keys = dict.fromkeys(
+        ClaimKey(source, pod.namespace, each.name)
+        for pod in pods
+        for each in pod.dependencies
+        if each.kind == CLAIM
+    )
+    return {key: claim for key in keys if (claim := get_claim(state, key))}
+
+
+def _would_be_adopted(pods: Iterable[ProxyObserved], claims: dict[ClaimKey, ReportedClaim]) -> bool:
+    """Return whether each pod mounts a held or remote claim, which elects even an ordinary pod."""
+    remote = {Dependency(kind=CLAIM, name=key.name) for key, each in claims.items() if each.cluster}
+    return all(remote.intersection(pod.dependencies) for pod in pods)
 
 
 def _list_caveats(template: PodTemplate, pod: ProxyObserved, *, is_elected: bool) -> list[str]:
@@ -159,6 +193,12 @@ def _list_caveats(template: PodTemplate, pod: ProxyObserved, *, is_elected: bool
 
 def _keep_in_source(state: State, source: SourceCluster, new: NewPods) -> None:
     """Turn the pods into ordinary pods, which ignore the annotations and the filters of mcs."""
+    for key in new.reports:
+        source.volumes.provision(key, source.name)
+    if remote := [key.name for key, claim in new.reports.items() if claim.cluster]:
+        new.caveats.append(
+            f"claim {remote[0]} is in another cluster, so its pods cannot run in {source.name}"
+        )
     if not source.is_known:
         new.pods = []
         new.caveats.append(f"the event log does not have the nodes of {source.name}")
@@ -175,21 +215,28 @@ def _keep_in_source(state: State, source: SourceCluster, new: NewPods) -> None:
         tolerations = (*constraints.tolerations, _BYPASS_SCHEDULER)
         constraints = msgspec.structs.replace(constraints, tolerations=tolerations)
         constraints = _require_node(constraints, str(node))
-    classes = tuple(
-        each for each in first.dependencies if each.kind in {PRIORITY_CLASS, RUNTIME_CLASS}
-    )
+    zonal = {key.name for key, claim in new.reports.items() if claim.affinity is not None}
+
+    def select_dependencies(pod: ProxyObserved) -> tuple[Dependency, ...]:
+        return tuple(
+            each
+            for each in pod.dependencies
+            if each.kind in {PRIORITY_CLASS, RUNTIME_CLASS}
+            or (each.kind == CLAIM and each.name in zonal)
+        )
+
     local = msgspec.structs.replace(
         first,
         pinned_to=source.name,
         may_stay=True,
         group=None,
-        dependencies=classes,
+        dependencies=select_dependencies(first),
         constraints=constraints,
     )
     new.pods = (
         _list_daemon_pods(state, source.name, local)
         if template.per_node
-        else [local] * template.pods
+        else [msgspec.structs.replace(local, dependencies=select_dependencies(e)) for e in new.pods]
     )
     new.template = template._replace(pods=len(new.pods))
 

@@ -221,6 +221,7 @@ def _convert_entry(entry: _Entry) -> dict[str, object]:
         if result.suggested_requests is None
         else _render_requests(result.suggested_requests),
         "elected": result.is_elected,
+        "claims": dict(result.claims),
         "stage": entry.stage,
         "caveats": entry.caveats,
         "notes": entry.notes,

@@ -63,6 +63,7 @@ class DryRunResult(msgspec.Struct, frozen=True, kw_only=True):
         is_elected: Whether mcs would place the pods. Other pods run in their source cluster.
         caveats: The reasons why mcs cannot tell whether this result is right.
         notes: Assumptions and advice, which do not affect the answer.
+        claims: The cluster that would store each claim of the pods, or "" if that is undecided.
     """
 
     template: PodTemplate
@@ -81,6 +82,7 @@ class DryRunResult(msgspec.Struct, frozen=True, kw_only=True):
     is_elected: bool = True
     caveats: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    claims: Mapping[str, str] = {}
 
     @property
     def answer(self) -> DryRunAnswer:

@@ -19,6 +19,7 @@ from mcs.errors import BadManifest, BadSettings
 from mcs.events.constraints import Dependency
 from mcs.events.object_values import find_default_class_name, parse_elect_scope
 from mcs.events.observations import ObjectObserved
+from mcs.events.volumes import SOURCE_CLAIM, format_claim_scope
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import LIMIT_RANGES, NAMESPACES, QUOTAS, ROLES, Kind
 from mcs.kubernetes.objects.dependencies import (
@@ -31,7 +32,10 @@ from mcs.kubernetes.objects.dependencies import (
     SERVICE_ACCOUNT,
 )
 from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS, observe_referenced_object
+from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUME_CLASSES
 from mcs.names import DEFAULT_DOMAIN, NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
+from mcs.planning.ask.input_claims import add_input_claims
+from mcs.planning.simulated_volumes import SimulatedVolumes
 from mcs.planning.workloads.manifest_objects import ManifestObject
 from mcs.planning.workloads.rules import ManifestIndex
 from mcs.planning.workloads.templates import PodTemplate
@@ -39,7 +43,7 @@ from mcs.projections.objects import NAMESPACE
 from mcs.projections.state import State
 
 _UNREPORTED_KINDS: Final = (CONFIG_MAP, SECRET, CLAIM)
-"""The kinds of objects whose existence in a source is not in the event log."""
+"""The kinds of objects whose existence in a source is not always in the event log."""
 _MAX_LISTED_OBJECTS: Final = 3
 
 
@@ -72,6 +76,7 @@ class SourceCluster:
         is_target: Whether the cluster also has the target role.
         is_known: Whether the state has the cluster's nodes and objects. Only targets report them.
         visible_namespaces: The only namespaces that the user may learn about, or None for all.
+        volumes: The volumes that the dry run provisions for new claims.
     """
 
     def __init__(
@@ -100,6 +105,8 @@ class SourceCluster:
             if kind not in (QUOTAS, LIMIT_RANGES, ROLES):
                 for item in self.objects.list_objects((kind.group, kind.name)):
                     self._create_object(kind, item)
+        self.volumes = SimulatedVolumes(state)
+        add_input_claims(state, name, self.objects, visible_namespaces)
 
     def explain_not_elected(self, template: PodTemplate) -> str:
         """Return why mcs would not place these pods and how to change that, or "" if it would."""
@@ -200,8 +207,10 @@ class SourceCluster:
 
     def _create_object(self, kind: Kind[Any], item: ManifestObject) -> None:
         metadata = {**item.metadata.data, "namespace": item.namespace if kind.namespaced else ""}
+        # Only `add_input_claims` needs more of a storage object than its metadata.
+        data = {} if kind in (VOLUME_CLAIMS, VOLUME_CLASSES) else item.data
         try:
-            encoded = msgspec.json.encode({**item.data, "metadata": metadata})
+            encoded = msgspec.json.encode({**data, "metadata": metadata})
             event = observe_referenced_object(kind, msgspec.json.decode(encoded, type=kind.type))
         except msgspec.DecodeError as error:
             raise BadManifest(f"{item.title} is invalid: {error}") from error
@@ -219,8 +228,13 @@ class SourceCluster:
             self._reported.observe(self.name, event, 0, 0)
 
     def _has_object(self, dependency: Dependency, namespace: str) -> bool:
-        scope = "" if dependency.kind in CLASS_KINDS else namespace
-        return self._reported.get(self.name, dependency.kind, dependency.name, scope) is not None
+        kind, name = dependency.kind, dependency.name
+        if kind == CLAIM and self._reported.get(
+            self.name, SOURCE_CLAIM, name, format_claim_scope(namespace, name)
+        ):
+            return True
+        scope = "" if kind in CLASS_KINDS else namespace
+        return self._reported.get(self.name, kind, name, scope) is not None
 
     def _is_enabled(self, namespace: str) -> bool:
         is_reported = self._reported.get(self.name, NAMESPACE, namespace, namespace) is not None

@@ -12,6 +12,7 @@ from mcs.planning.ask.dry_run import MAX_SUGGESTIONS, dry_run_pods
 from mcs.planning.ask.results import DryRunResult
 from mcs.planning.ask.source_cluster import SourceCluster
 from mcs.planning.workloads.templates import PodTemplate
+from mcs.projections.claim_indexes import ClaimKey
 from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State
 
@@ -32,6 +33,7 @@ def dry_run_stages(
 
     The first stages of all workflows start together with the other pods. Each later stage gets its
     own copy of the current state, and shares it only with the pods that belong to no workflow.
+    A claim stays in the cluster in which an earlier stage has provisioned it.
     `on_progress` receives the number of templates that have been judged so far.
 
     Raises:
@@ -51,16 +53,21 @@ def dry_run_stages(
     snapshot = serialize_state(state) if later else b""
     results: dict[int, DryRunResult] = {}
     judged, suggestions_left = count(1), MAX_SUGGESTIONS
+    provisioned: dict[ClaimKey, str] = {}
     for indexes in (first, *later.values()):
         copy = state if indexes is first else deserialize_state(snapshot)
+        source = create_source(copy)
+        for key, cluster in provisioned.items():
+            source.volumes.provision(key, cluster)
         answers = dry_run_pods(
             copy,
             [templates[index] for index in indexes],
-            create_source(copy),
+            source,
             alongside=() if indexes is first else others,
             max_suggestions=suggestions_left,
             on_result=lambda: on_progress(next(judged)),
         )
+        provisioned = source.volumes.provisioned
         suggestions_left -= sum(bool(each.verdicts) for each in answers)
         results |= zip(indexes, answers, strict=True)
     return [results[index] for index in range(len(templates))]

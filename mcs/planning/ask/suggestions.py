@@ -14,6 +14,7 @@ from mcs.events.decisions import Insufficient
 from mcs.planning.ask.new_pods import NewPods
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.projections.volumes import list_following_claims
 from mcs.quantities import CPU, MEMORY, Resources
 from mcs.text.cluster_verdicts import ClusterVerdict
 
@@ -71,6 +72,9 @@ def _list_reducible_resources(
     # A suggestion counts only capacity, so it could be wrong for pods that have further conditions.
     has_rules = any(not rule.weight for rule in proxy.constraints.topology)
     if new.caveats or new.nodes or has_rules or state.backlog.get_group_verdict(proxy) is not None:
+        return []
+    # The result for one pod does not apply to pods whose claims can be in other clusters.
+    if len(new.reports) > len(new.claims) and list_following_claims(state, proxy):
         return []
     if proxy.group is None:
         lacking = {

@@ -6,11 +6,13 @@ from collections.abc import Collection
 
 import msgspec
 
+from mcs.events.volumes import ClaimState
 from mcs.planning.engine import remove_policy_limits
 from mcs.projections.proxy import FOREVER_MS, WAITING, Proxy
 from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State
 from mcs.projections.tenancy import has_source_limits
+from mcs.projections.volumes import list_following_claims
 
 
 class StateCopier:
@@ -73,6 +75,10 @@ def _affects_placements(state: State, proxy: Proxy) -> bool:
         proxy.phase is WAITING
         or bool(proxy.constraints.topology or proxy.deadline_s)
         or has_waiting_group(state, proxy)
+        # Until a claim is remote, the placements of its pods determine its cluster.
+        or any(
+            e.state is not ClaimState.REMOTE for e in list_following_claims(state, proxy).values()
+        )
     )
 
 

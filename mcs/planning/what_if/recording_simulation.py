@@ -14,7 +14,6 @@ from collections import deque
 from collections.abc import Mapping
 from itertools import cycle, islice
 from operator import attrgetter, itemgetter
-from typing import Final
 
 import msgspec
 
@@ -32,6 +31,8 @@ from mcs.events.observations import (
     ClusterJoined,
     End,
     NodeObserved,
+    ObjectGone,
+    ObjectObserved,
     OperatorCommanded,
     ProxyObserved,
 )
@@ -43,8 +44,10 @@ from mcs.planning.engine import (
     remove_policy_limits,
 )
 from mcs.planning.limits import check_start_time
+from mcs.planning.simulated_volumes import AFTER_ALL_RESYNCS
 from mcs.planning.target_scheduler import TargetScheduler
 from mcs.planning.what_if.outcome import NodeLifetime, RunInterval, SchedulingOutcome
+from mcs.planning.what_if.recorded_claims import RecordedClaimFilter
 from mcs.planning.what_if.recording import (
     UNTIL_DONE,
     RecordedBinding,
@@ -55,9 +58,6 @@ from mcs.planning.what_if.recording import (
 from mcs.projections.membership import ChannelProgress, ClusterMember
 from mcs.projections.observation_folds import OBSERVATION_FOLDS
 from mcs.projections.serialization import deserialize_state
-
-_AFTER_ALL_RESYNCS: Final = 1 << 62
-"""Resync number for added nodes. It is so high that no recorded resync removes them as stale."""
 
 _Input = RecordedExternalEvent | str | None
 """A recorded fact, the uid of a pod that was deleted, or None to only run the scheduler."""
@@ -135,6 +135,7 @@ class _RecordingSimulation(SimulationEngine[int]):
         self._lags = deque(recording.scheduler_lags)
         self._added_nodes = _clone_nodes(self._recorded.nodes, change.added)
         self._ended: set[str] = set()
+        self._claims = RecordedClaimFilter(state, self.volumes)
         self._apply_change()
         self._adopt_running_pods()
         # A pod's recorded binding and its simulated end can fall in the same millisecond, and the
@@ -188,8 +189,11 @@ class _RecordingSimulation(SimulationEngine[int]):
 
     def end_pod(self, uid: str, cause: End) -> None:
         """Remove a pod for good, so that later recorded reports do not bring it back."""
+        claims = self.state.backlog.claim_users.keys.get(uid, ())
         super().end_pod(uid, cause)
         self._ended.add(uid)
+        for key in claims:
+            self._claims.finish_deletion(key)
 
     def schedule_pods(self) -> None:
         """Run the scheduler, unless the recorded scheduler was lagging at this time."""
@@ -213,7 +217,7 @@ class _RecordingSimulation(SimulationEngine[int]):
             for node in list(state.inventory.nodes.get(cluster, {})):
                 state.inventory.drop_node(cluster, node)
         for added in self._added_nodes:
-            state.inventory.observe_node(added.cluster, added.node, _AFTER_ALL_RESYNCS)
+            state.inventory.observe_node(added.cluster, added.node, AFTER_ALL_RESYNCS)
 
     def _adopt_running_pods(self) -> None:
         """Register the pods that were already running when the recording began."""
@@ -269,6 +273,10 @@ class _RecordingSimulation(SimulationEngine[int]):
         channel = member.channels.setdefault(frame.channel, ChannelProgress())
         for event in frame.events:
             if isinstance(event, ProxyObserved) and event.uid in self._ended:
+                continue
+            if isinstance(event, ObjectObserved | ObjectGone) and self._claims.intercept(
+                frame.cluster, event
+            ):
                 continue
             if isinstance(event, ClusterHeartbeat):
                 # The usual fold would reject the heartbeat, because it names a recorded decision.

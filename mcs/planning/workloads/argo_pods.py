@@ -26,7 +26,7 @@ from mcs.planning.workloads.step_pods import (
 )
 from mcs.planning.workloads.strategic_merge import apply_strategic_merge
 from mcs.planning.workloads.templates import PodTemplate, build_template
-from mcs.planning.workloads.volume_claims import create_claim_volume, list_claim_names
+from mcs.planning.workloads.volume_claims import create_claim_volume, read_claim_templates
 
 POD_TYPES: Final = ("container", "script", "containerSet", "resource", "data")
 """The types of template that run a pod."""
@@ -102,9 +102,13 @@ class ArgoPodBuilder:
         self._workflow, self._name, self._budget = workflow, name, context.objects.budget
         self._fields = {key: spec.data[key] for key in _USED_WORKFLOW_FIELDS if spec.has(key)}
         self._pods: dict[str, PodTemplate] = {}
+        claims = read_claim_templates(spec, "volumeClaimTemplates")
+        require_known_value(
+            "volumeClaimTemplates", [e.get("resources") for e in claims.values()], UNKNOWN
+        )
         self._claim_volumes = {
-            volume: create_claim_volume(volume, f"{name}-{volume}"[:253], context)
-            for volume in list_claim_names(spec, "volumeClaimTemplates")
+            volume: create_claim_volume(volume, f"{name}-{volume}"[:253], claim, context)
+            for volume, claim in claims.items()
         }
 
     def build_pod(self, pod_fields: Fields, inherited: Json, variables: Variables) -> PodTemplate:

@@ -17,7 +17,7 @@ from mcs.planning.workloads.pod_resources import CONTAINER_LISTS
 from mcs.planning.workloads.pod_schema import get_pod_template
 from mcs.planning.workloads.rules import RuleContext, RuleTable, check_pod_count
 from mcs.planning.workloads.templates import PodTemplate, build_template
-from mcs.planning.workloads.volume_claims import create_claim_volume, list_claim_names
+from mcs.planning.workloads.volume_claims import create_claim_volume, read_claim_templates
 
 _PREFIX: Final = "jobset.sigs.k8s.io"
 _EXCLUSIVE_TOPOLOGY: Final = f"alpha.{_PREFIX}/exclusive-topology"
@@ -45,16 +45,16 @@ def build_jobset_templates(
     if not jobs:
         raise spec.build_error("replicatedJobs", "is empty: add a replicated Job")
     claims = {
-        name
+        name: claim
         for policy in spec.list_objects("volumeClaimPolicies")
-        for name in list_claim_names(policy, "templates")
+        for name, claim in read_claim_templates(policy, "templates").items()
     }
     stages = _compute_stages(jobs)
     has_stages = any(each.start for each in stages)
     for job, running in zip(jobs, stages, strict=True):
         template = _build_jobs(item, job, labels, context)
-        for name in sorted(claims.intersection(_list_mounts(template)) if claims else ()):
-            volume = create_claim_volume(name, f"{name}-{item.unique_name}", context)
+        for name in sorted(claims.keys() & _list_mounts(template) if claims else ()):
+            volume = create_claim_volume(name, f"{name}-{item.unique_name}", claims[name], context)
             template = append_to_spec(template, "volumes", volume)
         if has_stages and template.pods:
             yield from (template._replace(stage=stage, workflow=item.uid) for stage in running)

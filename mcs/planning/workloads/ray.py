@@ -89,10 +89,15 @@ class _RayCluster:
                 head = update_spec(head, serviceAccountName=self.name)
         fault_tolerance = self._spec.get_object("gcsFaultToleranceOptions")
         if fault_tolerance.get_text("backend") == "rocksdb":
-            if name := fault_tolerance.get_object("storage").get_text("claimName"):
+            storage = fault_tolerance.get_object("storage")
+            if name := storage.get_text("claimName"):
                 volume: Json = {"name": "gcs", "persistentVolumeClaim": {"claimName": name}}
             else:
-                volume = create_claim_volume("gcs", f"{self.name}-gcs-pvc", self._context)
+                claim: Json = {
+                    "storageClassName": storage.data.get("storageClassName"),
+                    "resources": {"requests": {"storage": storage.data.get("size") or "1Gi"}},
+                }
+                volume = create_claim_volume("gcs", f"{self.name}-gcs-pvc", claim, self._context)
             head = append_to_spec(head, "volumes", volume)
         return head
 

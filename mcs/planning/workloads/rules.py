@@ -123,10 +123,12 @@ class RuleContext:
                 "its own group of nodes"
             )
 
-    def create_object(self, kind: str, name: str) -> None:
+    def create_object(self, kind: str, name: str, **fields: Json) -> None:
         """Record that the controller creates an object of the core API group for the pods."""
         self.objects.budget.count_created_object()
-        self.created.append({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}})
+        self.created.append(
+            {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **fields}
+        )
 
 
 Rule = Callable[[ManifestObject, RuleContext], Iterable[PodTemplate]]

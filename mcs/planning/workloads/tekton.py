@@ -28,9 +28,11 @@ from mcs.planning.workloads.stages import (
 from mcs.planning.workloads.step_pods import (
     merge_metadata,
     report_definition,
+    require_known_value,
 )
 from mcs.planning.workloads.strategic_merge import apply_strategic_merge
 from mcs.planning.workloads.tekton_parameters import (
+    UNKNOWN,
     TektonParameters,
     evaluate_when,
     list_combinations,
@@ -288,7 +290,9 @@ def _list_workspace_volumes(
         source = {key: binding.data[key] for key in _VOLUME_SOURCES if binding.has(key)}
         if binding.has("volumeClaimTemplate"):
             claim = f"{run.unique_name}-{name}"[:253]
-            source = create_claim_volume(f"ws-{number}", claim, context)
+            spec = binding.get_object("volumeClaimTemplate").get_object("spec").data
+            require_known_value("volumeClaimTemplate", spec.get("resources"), UNKNOWN)
+            source = create_claim_volume(f"ws-{number}", claim, spec, context)
         volumes[name] = {"name": f"ws-{number}", **source}
     return volumes
 

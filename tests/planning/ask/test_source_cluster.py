@@ -250,7 +250,9 @@ def test_only_referenced_objects_outside_the_input_are_assumed_to_exist():
     result = submit_one(two_clusters(), *objects, job(spec={"volumes": volumes}, cpu=1))
 
     assert result.starts == {"a": 1}
-    assert result.notes == ("this assumes that a has Secret outside",)
+    assumption, location = result.notes
+    assert assumption == "this assumes that a has Secret outside"
+    assert location.startswith("the data of claim data would stay in a")
 
 
 @pytest.mark.parametrize(

@@ -1,10 +1,15 @@
-"""`mcs ask` cannot tell whether pods start if a volume in the input restricts their nodes."""
+"""`mcs ask` checks the access modes and the node affinity of the volumes in its input."""
 
 import pytest
 
-from tests.planning.ask.manifests import deployment, federation, manifest, nodes, submit
+from tests.planning.ask.manifests import ELECT, deployment, federation, manifest, nodes, submit
 
 USES_CLAIM = {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "x"}}]}
+
+
+def on_node(name):
+    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [name]}]}
+    return {"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}
 
 
 def claim(mode, **spec):
@@ -29,11 +34,16 @@ def test_the_access_mode_limits_the_pods_that_share_a_claim(mode, node_count, re
 
 
 @pytest.mark.parametrize(
-    ("spec", "answer"), [({"nodeAffinity": {"required": {}}}, "unknown"), ({}, "starts")]
+    ("spec", "answer"), [(on_node("gone"), "never"), (on_node("n0"), "starts"), ({}, "starts")]
 )
-def test_a_volume_may_be_tied_to_some_nodes(spec, answer):
+@pytest.mark.parametrize("annotations", [ELECT, {}])
+def test_a_volume_may_be_tied_to_some_nodes(spec, answer, annotations):
     volume = manifest("v1", "PersistentVolume", "disk", spec=spec)
-    documents = volume, claim("ReadWriteOnce", volumeName="disk"), deployment(spec=USES_CLAIM)
+    documents = (
+        volume,
+        claim("ReadWriteOnce", volumeName="disk"),
+        deployment(spec=USES_CLAIM, annotations=annotations),
+    )
     assert submit(federation(a=nodes(1, cpu=1)), *documents).answer == answer
 
 
