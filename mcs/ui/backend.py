@@ -65,6 +65,7 @@ async def run_web_ui(
         "pod": backend.explain_pod,
         "pods": backend.tables.list_pods,
         "nodes": backend.tables.list_nodes,
+        "claims": backend.tables.list_claims,
         "version": _get_version,
         "time": functools.partial(resolve_typed_time, backend.wait_for_history),
         "usage": usage.report_hours,

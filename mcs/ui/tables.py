@@ -1,4 +1,4 @@
-"""The handlers that return pages of the web UI's tables of pods and nodes."""
+"""The handlers that return pages of the web UI's tables of pods, nodes and claims."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import msgspec
 
 from mcs.errors import BadSettings
 from mcs.query.cached_history import CachedHistory
+from mcs.query.listings.claims import ClaimRow, list_claims
 from mcs.query.listings.node_table import read_node_page
 from mcs.query.listings.nodes import NodeFilter, NodeStatus
 from mcs.query.listings.pod_table import PageRequest, PodTable
@@ -30,7 +31,7 @@ _Status = TypeVar("_Status", bound=StrEnum)
 
 
 class TableHandlers:
-    """The handlers of `api/pods` and `api/nodes`."""
+    """The handlers of `api/pods`, `api/nodes` and `api/claims`."""
 
     def __init__(
         self, get_history: Callable[[], Awaitable[CachedHistory]], current: CurrentViewBuilder
@@ -72,6 +73,16 @@ class TableHandlers:
         state = await (await self._get_history()).state_at(query.get("at", ""))
         return msgspec.json.encode(read_node_page(state, state.now_ns // _NS_PER_MS, wanted, page))
 
+    async def list_claims(self, query: Mapping[str, str]) -> bytes:
+        """Return a page of the claims at the point in time `at`, starting with remote data."""
+        words, page = split_search(_parse_search(query)), _parse_page(query)
+        state = await (await self._get_history()).state_at(query.get("at", ""))
+        stored = list_claims(state, cluster=query.get("cluster", ""))
+        rows = [row for row in stored if _matches_search(row, words)]
+        rows.sort(key=lambda row: (not row.is_in_target, not row.reason))
+        shown = rows[page.offset : page.offset + page.limit]
+        return msgspec.json.encode({"total": len(rows), "claims": shown})
+
     async def _get_current_table(self) -> PodTable:
         return await self._current.get_pod_table(await (await self._get_history()).current_state())
 
@@ -82,6 +93,11 @@ class TableHandlers:
         if self._past is None or self._past[0] != key:
             self._past = key, PodTable(await history.cache.at(moment.ends))
         return self._past[1]
+
+
+def _matches_search(row: ClaimRow, words: list[str]) -> bool:
+    text = f"{row.namespace} {row.name} {row.source} {row.cluster} {row.status} {row.guest}".lower()
+    return all(word in text for word in words)
 
 
 def _parse_search(query: Mapping[str, str]) -> str:

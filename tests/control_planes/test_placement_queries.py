@@ -212,6 +212,27 @@ async def test_get_pods_why_and_ask_work_with_only_a_kubeconfig(federation):
     assert "not allowed to list pods in namespace payroll" in forbidden.errors
 
 
+async def test_get_claims_lists_only_the_claims_of_the_users_namespace(federation):
+    source = federation.planes["c1"]
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}}
+    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "spec": spec}
+    for namespace, name in (("ml", "data"), HIDDEN_WORDS):
+        await source.apply([claim | {"metadata": {"name": name, "namespace": namespace}}])
+
+    async def are_reported():
+        async with connect(source.kubeconfig) as client:
+            return len((await client.claims("")).claims) == 2
+
+    await federation.wait("the agent has reported both claims", are_reported)
+    own, forbidden = await asyncio.gather(
+        run(federation, "get", "pvc", "--no-headers"),
+        run(federation, "get", "pvc", "payroll/salaries"),
+    )
+
+    assert own.output.split() == ["data", "New", "<none>", "2Gi", "<none>", "<none>"]
+    assert "not allowed to list pods in namespace payroll" in forbidden.errors
+
+
 @pytest.mark.soak
 async def test_the_installed_plugin_accepts_the_flags_of_kubectl(federation):
     source = federation.planes["c1"]

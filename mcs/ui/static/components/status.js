@@ -4,6 +4,9 @@ import { html } from "../lit-html.js";
 const TONES = new Map([
   ["Running", "good"],
   ["Ready", "good"],
+  ["Remote", "good"],
+  ["Local", "good"],
+  ["Held", "starting"],
   ["Starting", "starting"],
   ["Pending", "pending"],
   ["SchedulingGated", "pending"],
@@ -14,9 +17,13 @@ const TONES = new Map([
   ["Lost", "bad"],
   ["NotReady", "bad"],
   ["Unknown", "bad"],
+  ["Unusable", "bad"],
+  ["VolumeMissing", "bad"],
+  ["ClusterLost", "bad"],
+  ["ClusterRemoved", "bad"],
 ]);
 
-// Return the tone of the status of a pod, node or cluster. The class `tone-NAME` applies it.
+// Return the tone of a status. The class `tone-NAME` applies it.
 export const getTone = (status) => TONES.get(status) ?? "neutral";
 
 export function renderStatus(status, text = status) {

@@ -6,7 +6,7 @@ import { getTone, renderStatus } from "../components/status.js";
 import { createLookup } from "../core/api.js";
 import { getLogEnd } from "../core/live.js";
 import { redraw } from "../core/redraw.js";
-import { linkToCluster, linkToNode, linkToPods } from "../core/router.js";
+import { linkToCluster, linkToNode, linkToPods, linkToView } from "../core/router.js";
 import { explainSelectedPod, listPodEvents } from "../core/selected-pod.js";
 import { getSelectedTime, getTimeParameters, linkToTime } from "../core/selected-time.js";
 import { formatRequests } from "../format/amounts.js";
@@ -48,6 +48,11 @@ function renderAnswer(explanation) {
   </div>`;
 }
 
+const renderClaim = ({ namespace, name, cluster, status }) => html`<div>
+  <a href=${linkToView("clusters", { claim: `${namespace}/${name}` })}>${name}</a>
+  ${cluster ? html`in <bdi>${cluster}</bdi>` : nothing} ${renderStatus(status)}
+</div>`;
+
 function renderPodFacts({ answer, time }) {
   const { source, namespace, workload, cluster, node, created } = answer;
   const renderLink = (text, href) => text && html`<a href=${href}>${text}</a>`;
@@ -56,6 +61,7 @@ function renderPodFacts({ answer, time }) {
     ["Cluster", renderLink(cluster, linkToCluster(cluster))],
     ["Node", renderLink(node, linkToNode(cluster, node))],
     ["Requests", formatRequests(answer.requests) || "None"],
+    ["Claims", answer.claims.length ? answer.claims.map(renderClaim) : null],
     ["Workload", renderLink(workload, linkToPods({ source, namespace, workload }))],
     ["Namespace", renderLink(namespace, linkToPods({ source, namespace }))],
     ["Source", renderLink(source, linkToCluster(source))],

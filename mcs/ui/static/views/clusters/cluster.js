@@ -13,6 +13,7 @@ import { getSelectedResource, listOfferedResources } from "../../core/resources.
 import { linkToPods, linkToView } from "../../core/router.js";
 import { formatCount, formatNumber, getResourceLabel, sum } from "../../format/amounts.js";
 import { renderRecentEvents } from "../recent-events.js";
+import { renderClaimTable } from "./claim-table.js";
 import { renderNodeTable } from "./node-table.js";
 
 const EXPLANATIONS = {
@@ -98,5 +99,6 @@ export function renderCluster(snapshot, cluster) {
     ${renderStats(cluster, resources, selected)}
     ${renderTopology(cluster, resources, selected)}
     ${renderNodeTable(name, resources)}
+    ${renderClaimTable(name)}
     <div class="columns">${renderDetails(cluster)}${renderRecentEvents(snapshot, name)}</div>`;
 }

@@ -9,6 +9,7 @@ import { listResources } from "../../core/resources.js";
 import { linkToCluster, linkToPods, navigate, route } from "../../core/router.js";
 import { formatCount, formatNumber, sum } from "../../format/amounts.js";
 import { createCapacityColumns } from "./capacity-columns.js";
+import { renderClaimTable } from "./claim-table.js";
 
 const PAGE_SIZE = 50;
 // The clusters that need attention come first.
@@ -88,5 +89,6 @@ export function renderClusterList(snapshot) {
         onInput: (search) => navigate({ search, page: null }, { replace: true }),
       })}</div>
       ${rows.length ? renderClusterTable(snapshot, rows) : renderEmpty("No clusters match")}
-    </div>`;
+    </div>
+    ${renderClaimTable()}`;
 }
