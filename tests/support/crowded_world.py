@@ -20,7 +20,9 @@ from mcs.events.observations import (
     PodGone,
     ProxyGone,
 )
+from mcs.events.volumes import ClaimState, GuestState
 from tests.log_builder import GIB, World, delegate, namespace, node, pod, proxy
+from tests.support import volume_reports as reports
 
 GPU, ZONE = "nvidia.com/gpu", "topology.kubernetes.io/zone"
 PRIORITIES = {"low": 0, "normal": 10, "high": 100}
@@ -33,7 +35,9 @@ FEATURES = (
     "pools",
     "deadlines",
     "runtime",
+    "volumes",
 )
+CLAIMS = ("a", "b", "c")
 
 
 class CrowdedWorld(World):
@@ -76,6 +80,7 @@ class CrowdedWorld(World):
             self._change_pool: 2,
             self._change_setting: 3,
             self._bind_locally: 1,
+            self._change_claim: 10 if "volumes" in self.features else 0,
         }
         count = self.random.choice([0, 1, 1, 1, 2, 3])
         for action in self.random.choices(list(weights), list(weights.values()), k=count):
@@ -110,12 +115,36 @@ class CrowdedWorld(World):
             yield ObjectObserved(kind="PriorityClass", name=name, value=str(value))
         overhead = self.random.choice(["", '{"overhead":{"cpu":500}}'])
         yield ObjectObserved(kind="RuntimeClass", name="sandbox", value=overhead)
+        if "volumes" in self.features:
+            yield from (reports.profile(affinity=self._draw_affinity()), reports.offer())
+            for space in self.namespaces:
+                yield reports.consent("ALL", namespace=space)
+                yield from (reports.claim(name, namespace=space) for name in CLAIMS)
         if self._uses("limits", 0.7):
             yield self._build_limit()
 
     def _build_limit(self):
-        value = f'{{"limits":{{"cpu":{self.random.randint(2, 9) * 1000}}}}}'
-        return ObjectObserved(kind="TenancyPolicy", name="ALL", value=value)
+        draw = self.random.randint
+        return reports.offer(limit=draw(1, 3) * GIB, limits={"cpu": draw(2, 9) * 1000})
+
+    def _draw_affinity(self):
+        return self.random.choice([None, None, reports.only_on("disk", "a")])
+
+    def _draw_claims(self, probability):
+        count = self.random.choice([1, 1, 2]) if self._uses("volumes", probability) else 0
+        return reports.mounts(" ".join(self.random.sample(CLAIMS, count)))
+
+    def _change_claim(self):
+        choose = self.random.choice
+        source, template, _ = choose(self.templates)
+        name, space, state = choose(CLAIMS), template.namespace, choose(list(ClaimState))
+        for target in self._pick(each for each in self.clusters if each != source):
+            cluster = target if state in {ClaimState.HELD, ClaimState.REMOTE} else ""
+            if self.random.random() < 0.7:
+                self.capacity(source, reports.claim(name, state, cluster, namespace=space))
+            fields = {"namespace": space, "source": source, "affinity": self._draw_affinity()}
+            guest = reports.guest(name, choose(list(GuestState)), **fields)
+            self.capacity(target, choose([guest, guest, reports.gone(guest)]))
 
     def _build_node(self, cluster, number, **fields):
         choose = self.random.choice
@@ -164,7 +193,7 @@ class CrowdedWorld(World):
             constraints=Constraints(
                 topology=rules, selector=random.choice([{}, {}, {"disk": "a"}])
             ),
-            dependencies=tuple(needs),
+            dependencies=(*needs, *self._draw_claims(0.5)),
             may_stay=random.random() < 0.6,
             pinned_to=random.choice(self.clusters) if random.random() < 0.1 else "",
             **fields,
@@ -191,6 +220,7 @@ class CrowdedWorld(World):
                     template,
                     uid=f"u{self.serial}",
                     name=f"pod-u{self.serial}",
+                    dependencies=self._draw_claims(0.15) or template.dependencies,
                     created=time.strftime("%Y-%m-%dT%H:%M:%SZ", created),
                     requests=self._draw_requests() if random.random() < 0.2 else template.requests,
                 ),
