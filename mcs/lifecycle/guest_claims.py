@@ -1,8 +1,11 @@
 """Decides whether a guest claim can contain data.
 
 Before a target creates a delegate, it lists the placement as a *user* on the guest claim. The claim
-is abandoned only if it is provably empty. If any evidence is missing, for example after the loss of
-the log, the claim counts as used (invariant I17).
+is abandoned only if it is provably empty. If any evidence is missing, the claim counts as used
+(invariant I17).
+
+Each entry names the leader that wrote it, and a leader trusts only its own entries. While no agent
+is running, a delegate can start, write and disappear without a trace in the log.
 """
 
 from __future__ import annotations
@@ -11,13 +14,13 @@ from collections.abc import Mapping, Sequence
 
 from mcs.events.observations import End
 from mcs.events.volumes import GuestState
+from mcs.kubernetes.status.delegate_start import is_ended_by_kubelet
 from mcs.projections.placement import Placement
 
 
-def format_guest_user(placement: Placement) -> str:
+def format_guest_user(placement: Placement, leader: str) -> str:
     """Return the entry with which a guest claim lists a placement."""
-    # A new log can reuse a placement id, so the entry also has the sequence of the decision.
-    return f"{placement.id}@{placement.decided}"
+    return f"{placement.id}@{leader}"
 
 
 def get_user_placement_id(user: str) -> str:
@@ -25,10 +28,10 @@ def get_user_placement_id(user: str) -> str:
     return user.partition("@")[0]
 
 
-def has_left_no_data(user: str, placements: Mapping[str, Placement]) -> bool:
+def has_left_no_data(user: str, placements: Mapping[str, Placement], leader: str) -> bool:
     """Return whether the log proves that a user has ended without starting a container."""
     placement = placements.get(get_user_placement_id(user))
-    if placement is None or format_guest_user(placement) != user:
+    if placement is None or format_guest_user(placement, leader) != user:
         return False
     is_over = placement.stage.is_final and placement.end is not End.UNKNOWN
     if not (is_over and placement.ended_without_running):
@@ -36,8 +39,7 @@ def has_left_no_data(user: str, placements: Mapping[str, Placement]) -> bool:
     seen = placement.seen
     if seen is None:
         return placement.end in {None, End.NEVER_CREATED}
-    # Only the kubelet's final report shows that a pod on a node has not started unnoticed.
-    return not seen.node or seen.phase.ended
+    return not seen.node or is_ended_by_kubelet(seen)
 
 
 def decide_guest_state(
@@ -45,6 +47,7 @@ def decide_guest_state(
     users: Sequence[str],
     placements: Mapping[str, Placement],
     *,
+    leader: str,
     has_volume: bool,
 ) -> GuestState:
     """Return the next state of a guest claim, which is `state` while its users can still start.
@@ -53,6 +56,7 @@ def decide_guest_state(
         state: The current state.
         users: The entries that the guest claim lists.
         placements: The target's placements by id, after it has read the log to the end.
+        leader: The identifier of the current leader in those entries.
         has_volume: Whether the guest claim is bound to a volume.
     """
     if state in {GuestState.USED, GuestState.ABANDONED}:
@@ -63,5 +67,7 @@ def decide_guest_state(
         return GuestState.USED
     if any(not each.stage.is_final for each in known):
         return state
-    is_proven_empty = bool(users) and all(has_left_no_data(each, placements) for each in users)
+    is_proven_empty = bool(users) and all(
+        has_left_no_data(each, placements, leader) for each in users
+    )
     return GuestState.USED if can_have_data and not is_proven_empty else GuestState.ABANDONED

@@ -64,11 +64,11 @@ class GuestPreparation:
 class GuestClaimCreator:
     """The part of the executor that finds or creates guest claims in the background."""
 
-    def __init__(self, context: AgentContext, limits: StorageLimitGuard) -> None:
+    def __init__(self, context: AgentContext, limits: StorageLimitGuard, leader: str) -> None:
         assert context.placements is not None, "only a target has guest claims"
         self._context, self._cluster, self._keys = context, context.cluster, context.keys
         self._ledger = context.placements.ledger
-        self._limits = limits
+        self._limits, self._leader = limits, leader
         self._preparations: dict[str, GuestPreparation] = {}
         self._queue = PerClusterQueue(self._reconcile, context.clock, "new guest claims")
         self._notify: Callable[[str], None] = lambda _: None
@@ -113,6 +113,8 @@ class GuestClaimCreator:
             Forbidden: The delegate cannot use the claim in this cluster.
             ClusterError: A retry may succeed.
         """
+        if not self._context.storage.is_available:
+            raise Conflict(f"the agent of {placement.target} cannot list PersistentVolumes")
         answer = await self._ask_source(placement, claim)
         name = answer.guest or ""
         guest = await self._fetch_guest(placement, name)
@@ -159,7 +161,7 @@ class GuestClaimCreator:
             "labels": {keys.source_label: source, keys.guest_state_label: GuestState.CREATED.value},
             "annotations": {
                 keys.copy_of_annotation: claim,
-                keys.guest_users_annotation: format_guest_user(placement),
+                keys.guest_users_annotation: format_guest_user(placement, self._leader),
             },
         }
         async with self._limits.admit(source, wanted.storage_class, wanted.size) as storage_class:
@@ -169,25 +171,40 @@ class GuestClaimCreator:
                 "metadata": metadata,
                 "spec": build_guest_spec(wanted, storage_class),
             }
-            planned = msgspec.convert(manifest, PersistentVolumeClaim)
-            if find_matching_volume(planned, self._context.storage.unbound.values()):
-                raise Forbidden(
-                    f"it would get an existing volume of {placement.target}, whose administrator "
-                    f"must reserve or delete the Available volumes of StorageClass {storage_class}"
-                )
+            self._refuse_existing_volume(msgspec.convert(manifest, PersistentVolumeClaim))
             return await self._cluster.create(
                 VOLUME_CLAIMS, manifest, namespace=placement.namespace
             )
 
     async def _open(self, guest: PersistentVolumeClaim, placement: Placement) -> None:
         """List a placement on a guest claim, so that a concurrent attempt to abandon it fails."""
+        self._refuse_existing_volume(guest)
         is_open = get_guest_state(guest, self._keys) is GuestState.OPEN
         earlier = list_guest_users(guest, self._keys) if is_open else []
-        users = {each for each in earlier if not has_left_no_data(each, self._ledger.placements)}
-        users.add(format_guest_user(placement))
+        users = {
+            each
+            for each in earlier
+            if not has_left_no_data(each, self._ledger.placements, self._leader)
+        }
+        users.add(format_guest_user(placement, self._leader))
         if len(users) > MAX_USERS:
             raise Conflict(f"{MAX_USERS} other pods are already waiting for its volume")
         patch = build_state_patch(guest, GuestState.OPEN, self._keys, sorted(users))
         await self._cluster.patch(
             VOLUME_CLAIMS, guest.metadata.name, patch, namespace=placement.namespace
         )
+
+    def _refuse_existing_volume(self, guest: PersistentVolumeClaim) -> None:
+        """Raise `Forbidden` if Kubernetes could bind a guest claim to a volume of the target."""
+        # A volume whose reference has a UID was just provisioned, possibly for this guest claim.
+        existing = (
+            each
+            for each in self._context.storage.unbound.values()
+            if not (each.spec.claim_ref and each.spec.claim_ref.uid)
+        )
+        if not guest.spec.volume_name and find_matching_volume(guest, existing):
+            raise Forbidden(
+                f"it would get an existing volume of {self._context.name}, whose administrator "
+                "must reserve or delete the Available volumes of StorageClass "
+                f"{guest.spec.storage_class_name}"
+            )

@@ -36,10 +36,11 @@ class GuestStateController:
     Create it before the informers start, and run it after the log and the pods have been read.
     """
 
-    def __init__(self, context: AgentContext) -> None:
+    def __init__(self, context: AgentContext, leader: str) -> None:
         assert context.placements is not None, "only a target has guest claims"
         self._context, self._keys = context, context.keys
         self._ledger = context.placements.ledger
+        self._leader = leader
         self._queue = PerClusterQueue(self._reconcile, context.clock, "guest claims")
         # The names of the guest claims that wait for the next change of each placement.
         self._waiting: dict[str, set[str]] = {}
@@ -73,7 +74,7 @@ class GuestStateController:
         users, placements = list_guest_users(guest, self._keys), self._ledger.placements
         ids = [*map(get_user_placement_id, users)]
         decided = decide_guest_state(
-            state, users, placements, has_volume=bool(guest.spec.volume_name)
+            state, users, placements, leader=self._leader, has_volume=bool(guest.spec.volume_name)
         )
         if decided is state:
             for id in ids:

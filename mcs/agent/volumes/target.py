@@ -18,9 +18,11 @@ class GuestClaimControllers:
 
     def __init__(self, context: AgentContext) -> None:
         limits = StorageLimitGuard(context)
-        self.creator = GuestClaimCreator(context, limits)
+        # The start time identifies this leader. Unlike the epoch, it does not repeat in a new log.
+        leader = f"{int(context.clock.now() * 1000):x}"
+        self.creator = GuestClaimCreator(context, limits, leader)
         self._responder = GuestResponder(context, limits)
-        self._states = GuestStateController(context)
+        self._states = GuestStateController(context, leader)
         self._sealed = context.sealed
 
     async def run(self, notify: Callable[[str], None]) -> None:

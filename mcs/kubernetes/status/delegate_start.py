@@ -91,6 +91,19 @@ def find_permanent_refusal(delegate: DelegateObserved | None) -> DelegateStatus 
     return status if is_permanent else None
 
 
+def is_ended_by_kubelet(delegate: DelegateObserved) -> bool:
+    """Return whether a kubelet has rejected or terminated a pod, so that its status is complete.
+
+    The garbage collector also fails the pods of a lost node, but leaves their containers waiting.
+    """
+    try:
+        status = decode_delegate_status(delegate.status)
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        return False
+    is_terminated = any(each.state.terminated for each in _list_container_statuses(status))
+    return delegate.phase.ended and (is_terminated or bool(status.reason))
+
+
 def find_unschedulable_message(conditions: tuple[Condition, ...]) -> str:
     """Return kube-scheduler's message if it finds no node for a pod, or else an empty string."""
     for condition in conditions:
