@@ -59,9 +59,10 @@ class ClusterWithStorage(SimulatedCluster):
         await self.api.patch(NAMESPACES, NAMESPACE, {"metadata": {"labels": labels}})
         self.exports_claims = is_given
 
-    async def set_target_consent(self, *, is_given: bool) -> None:
+    async def set_target_consent(self, *, is_given: bool, limit: str | None = None) -> None:
         """Allow or forbid that this cluster stores the new claims of other clusters."""
-        spec = {"sources": {ALL_SOURCES: {"storage": {"classes": ["*"]} if is_given else None}}}
+        storage = {"classes": ["*"], "limit": limit}
+        spec = {"sources": {ALL_SOURCES: {"storage": storage if is_given else None}}}
         await self.api.patch(get_tenancy_policy_kind(self._keys), POLICY_NAME, {"spec": spec})
         self.accepts_claims = is_given
 

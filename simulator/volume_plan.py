@@ -78,6 +78,7 @@ class StorageTrouble(StrEnum):
     SLOW_CONTROLLERS = "slow-controllers"
     NO_SOURCE_CONSENT = "no-source-consent"
     NO_TARGET_CONSENT = "no-target-consent"
+    LOW_LIMIT = "low-limit"
     # The agent's watch of one kind of object is delayed.
     STALE_CLAIMS = "stale-claims"
     STALE_VOLUMES = "stale-volumes"

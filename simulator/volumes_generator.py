@@ -138,7 +138,8 @@ class _VolumesGenerator:
             cluster=cluster,
             name=name,
             claims=claims,
-            milli=random.choice((200, 200, 200, 1500)),
+            # A large pod does not fit into c1.
+            milli=200 if plain else random.choice((200, 1500)),
             run_s=random.choice((0.1, 1, 4)),
             pin="" if plain or random.random() < 0.6 else random.choice(self._targets),
             plain=plain,

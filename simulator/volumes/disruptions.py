@@ -58,6 +58,9 @@ async def set_trouble(
             await send(partial(cluster.set_source_consent, is_given=not is_active))
         case StorageTrouble.NO_TARGET_CONSENT:
             await send(partial(cluster.set_target_consent, is_given=not is_active))
+        case StorageTrouble.LOW_LIMIT:
+            limit = "2Mi" if is_active else None
+            await send(partial(cluster.set_target_consent, is_given=True, limit=limit))
         case _:
             world.faults.watch_delays_s[cluster.name, _STALE_KINDS[trouble]] = 3.0 * is_active
 
