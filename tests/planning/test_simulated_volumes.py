@@ -68,3 +68,16 @@ def test_a_forecast_does_not_count_on_a_cluster_that_lacks_the_volume(world, is_
 
     assert world.state.backlog.proxies["u2"].is_awaiting_placement
     assert forecast(world.state, ["u2"])["u2"].likely_s is None
+
+
+async def test_a_simulated_volume_outlives_its_first_pod(world):
+    world.capacity("c1", claim("a"))
+    start(world, "u1", "a", pinned_to="c3")
+    store(world, "a", "c3")
+    world.wait(15)
+    start(world, "u2", "a")
+    world.wait(15)
+
+    outcome = simulate_recording(await record(world), WhatIfChange())
+
+    assert [run.target for run in outcome.runs] == ["c3", "c3"]
