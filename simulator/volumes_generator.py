@@ -16,6 +16,7 @@ from simulator.plan import (
     BadFrame,
     BadRequests,
     BreakStarts,
+    BreakWatches,
     DeleteDelegate,
     DeletePod,
     Fault,
@@ -48,19 +49,28 @@ _FAULT_PHASE_S: Final = 28.0
 
 
 def generate_volumes_plan(seed: int, random: Random) -> Plan:
-    """Generate a plan with claims. The seed's last digit selects a lost log or an upgrade."""
+    """Generate a plan with claims. The seed's last digit can select a special situation."""
     generator = _VolumesGenerator(random)
-    workload = [*generator.draw_claims_and_pods()]
+    workload = [*generator.draw_claims_and_pods(races=seed % 10 not in {5, 6, 7, 9})]
     workload += [generator.draw_disruption() for _ in range(random.choice((0, 1, 2, 3, 5)))]
     faults = generator.draw_faults()
     if seed % 10 == 9:
         # No process may start during the recovery, and no late append may reach the new log.
         workload = [item for item in workload if not isinstance(item, StopAgents | RemoveCluster)]
         faults = [item for item in faults if not isinstance(item, BadAppends | ApiDown)]
-        workload.append(LoseLog(at_s=generator.draw_time_s()))
+        workload.append(LoseLog(at_s=random.choice((generator.draw_time_s(), _FIRST_PODS_S + 0.5))))
     elif seed % 10 == 8:
         at_s, for_s = random.uniform(1, 8), random.uniform(0.5, 4)
         workload.append(Upgrade(at_s=at_s, for_s=for_s, agents=LAST_SCHEMA_WITHOUT_VOLUMES))
+    elif seed % 10 == 7:
+        workload += generator.draw_unseen_start()
+        # A stale watch that expires never delivers the last states of the removed pod.
+        at_s = _FIRST_PODS_S + 1.5
+        faults += [
+            BreakWatches(at_s=at_s, cluster=c.name, compact=True) for c in generator.clusters
+        ]
+    elif seed % 10 in {5, 6}:
+        workload += generator.draw_failed_start()
     return Plan(
         seed=seed,
         clusters=generator.clusters,
@@ -97,8 +107,11 @@ class _VolumesGenerator:
         low_s, high_s = self._random.choice(((0, 0.15), (0.9, 1.4), (0, 4), (0, 15), (0, 15)))
         return round(_FIRST_PODS_S + self._random.uniform(low_s, high_s), 3)
 
-    def draw_claims_and_pods(self) -> Iterator[Operation]:
-        """Yield the claims of each source, with their pods, expansions and deletions."""
+    def draw_claims_and_pods(self, *, races: bool) -> Iterator[Operation]:
+        """Yield the claims of each source, with their pods, expansions and deletions.
+
+        With `races`, several pods compete to be the first pod of a claim.
+        """
         random = self._random
         claims = [("c1", name) for name in "ab"[: random.randint(1, 2)]]
         if len(claims) == 2 and random.random() < 0.6:
@@ -114,7 +127,7 @@ class _VolumesGenerator:
                 name=name,
                 storage_class=chosen if cluster == "c1" else "",
             )
-            delays_s = [0, *(random.uniform(0, 0.12) for _ in range(random.randint(0, 2)))]
+            delays_s = [0, *(random.uniform(0, 0.12) for _ in range(races * random.randint(0, 2)))]
             times_s = [*(_FIRST_PODS_S + each for each in delays_s), self.draw_time_s()]
             for number, at_s in enumerate(times_s):
                 yield self._draw_pod(at_s, cluster, f"{name}{number}", (name,))
@@ -145,6 +158,27 @@ class _VolumesGenerator:
             plain=plain,
             replacements=random.choice((0, 0, 0, 1, 2)),
         )
+
+    def draw_failed_start(self) -> Iterator[Operation]:
+        """Yield failures of the first pods in other clusters, which end around their withdrawal."""
+        random, at_s = self._random, _FIRST_PODS_S
+        for cluster in self._names[1:]:
+            for_s = round(random.choice((random.uniform(2, 5), random.uniform(5, 20))), 2)
+            if trouble := random.choice(("image", "image", "refused", "")):
+                yield BreakStarts(at_s=at_s, cluster=cluster, trouble=trouble, for_s=for_s)
+            else:
+                failing = StorageTrouble.RESCHEDULING_PROVISIONER
+                yield DisruptStorage(at_s=at_s, cluster=cluster, trouble=failing, for_s=for_s)
+
+    def draw_unseen_start(self) -> Iterator[Operation]:
+        """Yield the removal of a first pod that has just started, before its agent notices that."""
+        random, at_s = self._random, _FIRST_PODS_S + 0.5
+        for cluster in self._names[1:]:
+            stale = DisruptStorage(
+                at_s=at_s, cluster=cluster, trouble=StorageTrouble.STALE_PODS, for_s=5
+            )
+            yield random.choice((stale, StopAgents(at_s=at_s, cluster=cluster, for_s=3)))
+        yield DeleteDelegate(at_s=at_s + random.uniform(0.6, 0.9), number=0, grace_s=0)
 
     def draw_disruption(self) -> Operation:
         """Draw an operation that interferes with pods, storage or agents."""

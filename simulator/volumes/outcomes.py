@@ -14,10 +14,10 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from mcs.kubernetes.kinds import NODES, Node
+from mcs.kubernetes.kinds import NODES, PODS, Node
 from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUMES
 from mcs.kubernetes.volumes.locations import SELECTED_NODE
-from mcs.names import Keys
+from mcs.names import VIRTUAL_NODE_PREFIX, Keys
 from mcs.testing.api_server import Json
 from mcs.testing.storage.objects import (
     get_annotation,
@@ -26,6 +26,7 @@ from mcs.testing.storage.objects import (
     is_reachable,
     is_terminating,
 )
+from simulator.clusters import NAMESPACE
 from simulator.storage_cluster import ClusterWithStorage
 from simulator.volume_plan import MountClaims
 from simulator.volumes.datasets import Dataset, DatasetChecker
@@ -64,6 +65,10 @@ class VolumeOutcomes:
         allowed = [each for each in self._clusters.values() if "target" in each.plan.roles]
         if pod.plain and not any(self._is_remote(source, claim) for claim, _ in claims):
             allowed = [source]
+        stored = source.api.find(PODS, pod.name, NAMESPACE)
+        if stored and stored["spec"].get("nodeName", "").startswith(VIRTUAL_NODE_PREFIX):
+            # mcs binds the pods of a lost cluster to its virtual node, and a binding is final.
+            allowed = [each for each in allowed if each is not source]
         return any(
             all(self._can_mount(cluster, node, *claim) for claim in claims)
             for cluster in allowed

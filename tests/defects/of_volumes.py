@@ -16,7 +16,7 @@ _EDITS = {
     "a source holds a claim although its admission policy is missing": Edit(
         ClaimResponder._mount_new_claim, "await self._verify_hold(claim, patch)", '""'
     ),
-    "a guest claim counts as empty if the log does not know its pod": Edit(
+    "a guest claim counts as empty if an earlier leader created its pod": Edit(
         has_left_no_data, "!= user:\n        return False", "!= user:\n        return True"
     ),
     "a guest claim counts as empty if no start was reported": Edit(

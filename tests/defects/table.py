@@ -9,6 +9,7 @@ from tests.defects.of_processes import OF_PROCESSES
 from tests.defects.of_reservations import OF_RESERVATIONS
 from tests.defects.of_the_core import OF_THE_CORE
 from tests.defects.of_the_guarantee import OF_THE_GUARANTEE
+from tests.defects.of_volumes import OF_VOLUMES
 
 _ALL = (
     *OF_THE_CORE,
@@ -20,6 +21,7 @@ _ALL = (
     *OF_RESERVATIONS,
     *OF_FULL_FLEETS,
     *OF_GROUPS,
+    *OF_VOLUMES,
 )
 DEFECTS = {each.what: each for each in _ALL}
 assert len(DEFECTS) == len(_ALL)
