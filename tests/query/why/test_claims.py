@@ -114,3 +114,11 @@ def test_the_list_of_pods_gives_the_reason_in_the_cluster_of_the_volume(world):
 
 def test_a_pin_can_conflict_with_a_claim(world):
     assert "pinned to c3, but claim data is in c2" in explain(world, "data", pinned_to="c3").summary
+
+
+def test_a_held_claim_restricts_the_explanation_to_its_cluster(world):
+    store(world, "data", state="open")
+    world.capacity("c1", claim("data", "held", "c2"))
+
+    assert explain(world, "data", cpu=2000).clusters[0].cluster == "c2"
+    assert list_pods(world.state)[0].reason == "needs more cpu than any node has in c2"
