@@ -43,6 +43,7 @@ class Exclusion(StrEnum):
         NO_RELAY: The pod would use its source's Services or identity, but the cluster has no relay.
         VOLUME_ELSEWHERE: A claim of the pod belongs to another cluster. The detail names each claim
             that has followed a pod, and its cluster.
+        VOLUME_PENDING: The same, but no pod has started with the claim, so it can still move.
         VOLUME_UNAVAILABLE: No pod can mount a claim now. The detail names the claim and the cause.
         STORAGE_NOT_ALLOWED: The pod's namespace does not let the cluster store a new claim. The
             detail is the command that allows it.
@@ -81,6 +82,7 @@ class Exclusion(StrEnum):
     TARGET_NOT_ALLOWED = "target-not-allowed"
     NO_RELAY = "no-relay"
     VOLUME_ELSEWHERE = "volume-in-another-cluster"
+    VOLUME_PENDING = "volume-pending-in-another-cluster"
     VOLUME_UNAVAILABLE = "volume-unavailable"
     STORAGE_NOT_ALLOWED = "storage-not-allowed"
     STORAGE_NOT_OFFERED = "storage-not-offered"

@@ -88,7 +88,13 @@ _FORBIDDEN_LOCALLY: Final = frozenset(
 _UNREPORTED: Final = frozenset(
     {Exclusion.CLUSTER_LOST, Exclusion.AGENT_STOPPED, Exclusion.CAPACITY_UNKNOWN}
 )
-_TEMPORARY_EXCLUSIONS: Final = _UNREPORTED | {Exclusion.NODE_NOT_READY, Exclusion.NODE_CORDONED}
+_TEMPORARY_EXCLUSIONS: Final = _UNREPORTED | {
+    Exclusion.NODE_NOT_READY,
+    Exclusion.NODE_CORDONED,
+    Exclusion.VOLUME_PENDING,
+    Exclusion.VOLUME_UNAVAILABLE,
+    Exclusion.STORAGE_LIMIT,
+}
 
 
 class WaitView(msgspec.Struct, frozen=True, kw_only=True):

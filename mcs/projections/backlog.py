@@ -149,8 +149,7 @@ class ProxyTable:
             if keeps_member_details and not (event.digest or event.problem or event.ended):
                 _copy_member_details(previous, proxy)
             if keeps_claims and not (event.digest or proxy.needs):
-                # The report of a local pod names no objects, but the pod still pins its claims.
-                proxy.needs = tuple(each for each in previous.needs if each.kind == CLAIM)
+                _copy_claims(previous, proxy)
             self._constraints.release(previous)
         if share_constraints:
             self._constraints.share(proxy)
@@ -421,6 +420,11 @@ def _copy_member_details(previous: Proxy, proxy: Proxy) -> None:
             previous.requests,
             previous.needs,
         )
+
+
+def _copy_claims(previous: Proxy, proxy: Proxy) -> None:
+    """Keep the claims of a local pod, which still pins them although its report omits them."""
+    proxy.needs = tuple(each for each in previous.needs if each.kind == CLAIM)
 
 
 def _copy_scheduler_fields(previous: Proxy, proxy: Proxy) -> None:

@@ -50,7 +50,7 @@ class ClaimUsers:
         by_claim: The UIDs of the placed pods, by claim and by the state of their placement.
         starting: The claims of each placed pod that has not started, by source, target and UID.
         changes: The number of changes of `by_claim`, by the scope of the claim.
-        departures: How often a pod has left `starting`, by source and target.
+        departures: How often a pod has left `starting`, by target.
     """
 
     def __init__(self) -> None:
@@ -58,7 +58,7 @@ class ClaimUsers:
         self.by_claim: dict[ClaimKey, dict[ClaimUse, set[str]]] = {}
         self.starting: dict[tuple[str, str], dict[str, list[ClaimKey]]] = {}
         self.changes = ChangeCounters()
-        self.departures: Counter[tuple[str, str]] = Counter()
+        self.departures = ChangeCounters()
         self._placed: dict[str, tuple[ClaimUse, list[ClaimKey]]] = {}
 
     def observe(self, proxy: Proxy) -> None:
@@ -70,7 +70,7 @@ class ClaimUsers:
         """Update the index after a proxy in `keys`, or its live placement, has changed."""
         uid, entry = proxy.uid, None
         # A pod that is gone does not protect its claims, so their names may belong to new claims.
-        if proxy.gone:
+        if proxy.gone or not self.keys[uid]:
             del self.keys[uid]
         elif live is not None:
             is_in_source = live.target == live.source
@@ -102,7 +102,9 @@ class ClaimUsers:
             self.changes.increment(key.scope)
         if not use.is_immovable:
             del self.starting[proxy.source, use.cluster][proxy.uid]
-            self.departures[proxy.source, use.cluster] += 1
+            if not self.starting[proxy.source, use.cluster]:
+                del self.starting[proxy.source, use.cluster]
+            self.departures.increment(use.cluster)
 
 
 class GuestTotals:
@@ -128,6 +130,8 @@ class GuestTotals:
 
     def _count(self, target: str, scope: str, guest: ReportedGuestClaim, sign: int) -> None:
         self.sizes[guest.source, target] += sign * guest.size
+        if not self.sizes[guest.source, target]:
+            del self.sizes[guest.source, target]
         if guest.state in {GuestState.CREATED, GuestState.OPEN}:
             key = ClaimKey(guest.source, scope.partition("/")[0], guest.claim), target
             self.unused[key] += sign

@@ -206,6 +206,9 @@ def _describe_destination(event: PodPlaced) -> StyledText:
     parts += [quiet(_format_attempt(event.placement))]
     if event.requests:
         parts += [", requesting ", format_amounts(event.requests)]
+    if event.claims:
+        names = join_first([build_text(name) for name in event.claims])
+        parts += [f", with the claim{'s' if len(event.claims) > 1 else ''} ", names]
     if event.avoids:
         names = join_first([build_text(node(name)) for name in event.avoids])
         parts += [f", avoiding the reserved node{'s' if len(event.avoids) > 1 else ''} ", names]

@@ -28,6 +28,7 @@ _REASONS_WITH_SAFE_DETAIL: Final = frozenset(
         Exclusion.TARGET_NOT_ALLOWED,
         Exclusion.NODE_AFFINITY,
         Exclusion.VOLUME_ELSEWHERE,
+        Exclusion.VOLUME_PENDING,
         Exclusion.VOLUME_UNAVAILABLE,
         Exclusion.STORAGE_NOT_ALLOWED,
         Exclusion.STORAGE_NOT_OFFERED,

@@ -43,6 +43,7 @@ from mcs.kubernetes.objects.dependencies import CONSENT, SINGLE_SERVICES
 from mcs.names import format_virtual_node_name
 from mcs.text.amounts import format_amounts
 from mcs.text.pod_names import PodNameIndex
+from mcs.text.storage_reports import describe_storage_report
 from mcs.text.styled_text import (
     StyledText,
     TextPiece,
@@ -189,6 +190,8 @@ def _describe_node(event: NodeObserved | NodeGone | NodePoolObserved | NodePoolG
 def _describe_object(event: VirtualNodeObserved | ObjectObserved | ObjectGone) -> StyledText:
     if isinstance(event, VirtualNodeObserved):
         return _describe_virtual_node(event)
+    if text := describe_storage_report(event):
+        return build_text(text)
     if event.kind == CONSENT:
         scope = "single Services" if event.name == SINGLE_SERVICES else event.name
         value = "withdrawn" if isinstance(event, ObjectGone) else event.value

@@ -59,11 +59,13 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.events.tenancy import ReportedSourceRule
+from mcs.events.volumes import ClaimState, GuestState
 from mcs.log.snapshot_format import encode_snapshot
 from mcs.ports import StoredMessage, Stream
 from mcs.projections.state import RULES, State
 from mcs.runtime.timestamps import format_metav1_time
 from tests.log_builder import World, delegate, deleted, node, pod, pods, proxy
+from tests.support import volume_reports as reports
 
 FOLDER = Path(__file__).parent
 
@@ -129,6 +131,7 @@ def story():
     _pack_and_reserve(world)
     _restart_gang(world)
     _revoke_unsent_placement(world)
+    _follow_first_pod(world)
     _compact(world)
     world.mark()
     return world
@@ -369,6 +372,39 @@ def _revoke_unsent_placement(world):
         while world.cycle():
             pass
     assert not world.state.ledger.placements["unsent.1"].live
+
+
+def _follow_first_pod(world):
+    """Let two stuck pods take their new claim to another target, and keep a later pod there."""
+
+    def settle(*uids, claims="data"):
+        world.proxies("c7", *(proxy(uid, dependencies=reports.mounts(claims)) for uid in uids))
+        for name in "c7", "v1", "v2":
+            world.heartbeat(name, decision=world.read())
+        while world.cycle():
+            pass
+
+    for name, cpu in ("v1", 2000), ("v2", 500):
+        world.join(name, node(cpu=cpu, labels={"zone": "a"}), reports.profile())
+        world.capacity(name, reports.offer(limit=1 << 30))
+    world.capacity("c7", reports.consent("v1", "v2", "c9"), *map(reports.claim, ("data", "x", "y")))
+    settle("vol1", "vol2")
+    world.capacity("v1", reports.guest(state=GuestState.OPEN, source="c7"))
+    world.capacity("c7", reports.claim("data", ClaimState.HELD, "v1"))
+    ids = "vol1.1", "vol2.1"
+    world.delegates("v1", "c7", *(delegate(id, problem="no volume") for id in ids))
+    world.tick(5, times=7)
+    settle("vol3", claims="x y")
+    ended = {"namespace": "default", "name": "d", "end": End.DELETED}
+    world.delegates("v1", "c7", *(DelegateGone(placement=id, **ended) for id in ids))
+    world.capacity("v1", reports.gone(reports.guest()))
+    settle()
+    world.capacity("c7", reports.claim())
+    settle()
+    world.capacity("v2", reports.guest(source="c7", affinity=reports.only_on("zone", "a")))
+    world.capacity("c7", reports.claim("data", ClaimState.REMOTE, "v2"))
+    settle("vol4")
+    assert world.state.ledger.placements["vol2.2"].target == "v2"
 
 
 def _run_and_end(world):

@@ -19,7 +19,7 @@ stored in decisions, so they must not be reworded.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, cast
 
 import numpy as np
@@ -57,6 +57,10 @@ from mcs.projections.volumes import (
 )
 
 _RELEASING: Final = "its unused volume is being given up, so that the pod can try other clusters"
+_CORDONS: Final = (
+    Excluded(reason=Exclusion.CLUSTER_CORDONED),
+    Excluded(reason=Exclusion.VIRTUAL_NODE_CORDONED),
+)
 
 
 class _ProfileCache(dict[str, dict[str, StorageProfile]]):
@@ -143,10 +147,10 @@ class VolumeConstraint(Constraint):
         allowed = self.fleet.list_allowed_clusters(pods)
         for name in () if pods.key.problem else verdicts.keys() & self.fleet.clusters:
             verdict = verdicts[name]
-            # The location replaces other reasons, because their remedies would not help.
-            if elsewhere := _check_locations(locations, name):
-                changed[name] = elsewhere
-            elif name in closed and name in allowed:
+            # The location replaces other reasons, because their remedies would not help. A cordon
+            # stays visible, because an agent obeys it even while no scheduler is active.
+            is_elsewhere = any(each != name for each in locations.values())
+            if name in closed and (name in allowed or (is_elsewhere and verdict not in _CORDONS)):
                 changed[name] = closed[name]
             elif verdict == Excluded(reason=Exclusion.NODE_AFFINITY) and (
                 keys := [key for key, _ in self._list_affinities(pods, name)]
@@ -303,19 +307,20 @@ class VolumeConstraint(Constraint):
     def _list_closed(self, pods: EquivalenceClass) -> dict[str, Excluded]:
         """Return the clusters that are closed to the pods, given the bookings so far."""
         closed, locations = self._check_limits(pods), self._locate_claims(pods)
+        unsettled = self._list_unsettled(pods)
         for key, cluster in locations.items():
             # A pod that returned before the others have left would keep the claim there forever.
-            if cluster in pods.original.key.tried and self._is_being_released(pods, key, cluster):
+            has_failed = key in unsettled and cluster in pods.original.key.tried
+            if has_failed and not self._is_wanted(key, cluster):
                 closed[cluster] = _exclude_as_unavailable(key, _RELEASING)
         for name in self.fleet.clusters if locations else ():
-            if elsewhere := _check_locations(locations, name):
+            if elsewhere := _check_locations(locations, name, unsettled):
                 closed[name] = elsewhere
         return closed
 
-    def _is_being_released(self, pods: EquivalenceClass, key: ClaimKey, cluster: str) -> bool:
-        if key not in self._list_unsettled(pods) or self._is_booked(key, cluster):
-            return False
-        return not any(use.is_wanted for use in self._users.by_claim.get(key, ()))
+    def _is_wanted(self, key: ClaimKey, cluster: str) -> bool:
+        uses = self._users.by_claim.get(key, ())
+        return self._is_booked(key, cluster) or any(use.is_wanted for use in uses)
 
     def _is_booked(self, key: ClaimKey, cluster: str) -> bool:
         return key in self._booked and self._booked[key][cluster] > 0
@@ -368,7 +373,7 @@ def _measure_usage(fleet: FleetView, source: str, target: str) -> tuple[int, int
         for key in starting
         if (claim := get_claim(state, key)) and not _has_guest(state, key, claim, target)
     )
-    return state.objects.guests.sizes[source, target] + expected, users.departures[source, target]
+    return state.objects.guests.sizes[source, target] + expected, users.departures.get(target)
 
 
 def _describe_claim(fleet: FleetView, key: ClaimKey) -> object:
@@ -379,14 +384,17 @@ def _describe_claim(fleet: FleetView, key: ClaimKey) -> object:
     return claim, guest, is_open and state.backlog.claim_users.changes.get(key.scope)
 
 
-def _check_locations(locations: Mapping[ClaimKey, str], cluster: str) -> Excluded | None:
+def _check_locations(
+    locations: Mapping[ClaimKey, str], cluster: str, unsettled: Collection[ClaimKey] = ()
+) -> Excluded | None:
     """Exclude a cluster unless all claims are there."""
-    if all(name == cluster for name in locations.values()):
+    if not (absent := [key for key, name in locations.items() if name != cluster]):
         return None
+    can_move = all(key in unsettled for key in absent)
     return Excluded(
-        reason=Exclusion.VOLUME_ELSEWHERE,
+        reason=Exclusion.VOLUME_PENDING if can_move else Exclusion.VOLUME_ELSEWHERE,
         detail=", ".join(f"claim {key.scope} is in {name}" for key, name in locations.items()),
-        is_firm=next(iter(locations)).cluster == cluster,
+        is_firm=absent[0].cluster == cluster,
     )
 
 

@@ -12,7 +12,7 @@ reason that mcs does not model.
     the same without such a cluster                    the same, but only after `grow_within_s`
     the gang has become complete after all             cancel the evictions that are still due
 
-mcs evicts members only if their controllers would replace them.
+mcs evicts members only if their controllers would replace them, and never from their volumes.
 
 The table applies only to the pods with which a gang starts. For a replacement or an additional pod
 that cannot start, see `group_lifecycle`.
@@ -79,8 +79,17 @@ def end_failed_start(
     if gang.is_complete:
         return cancel_evictions(gang.active)
     if any(each.started for each in gang.active):
-        return _end_partial_start(state, evaluator, gang) if _may_evict(state, gang) else []
+        may_evict = _may_evict(state, gang) and not must_any_stay(evaluator, gang.active)
+        return _end_partial_start(state, evaluator, gang) if may_evict else []
     return _end_incomplete_start(state, gang)
+
+
+def must_any_stay(evaluator: Evaluator, placements: Sequence[Placement]) -> bool:
+    """Return whether a pod's replacement could run only in the pod's current cluster."""
+    backlog = evaluator.state.backlog
+    classes = (backlog.queue.compute_equivalence_class(backlog.proxies[e.uid]) for e in placements)
+    clusters = map(evaluator.find_required_cluster, classes)
+    return any(each.target == name for each, name in zip(placements, clusters, strict=True))
 
 
 def is_start_pending(state: State, members: GroupMembers) -> bool:

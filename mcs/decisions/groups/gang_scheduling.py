@@ -182,6 +182,10 @@ def book_together(
         for capacity in list_capacities(evaluator, preemption, classes[0], taken, grows=grows):
             spread = members.may_span_clusters
             places = book_members(evaluator, classes, excluded, capacity, spread=spread)
+            if places is None and spread and state.features.volumes:
+                # The first member may have tied the others to a cluster that is too small, for
+                # example through a claim that they share.
+                places = book_members(evaluator, classes, excluded, capacity)
             if places is None:
                 continue
             booked: dict[str, NodeChoice] = {}

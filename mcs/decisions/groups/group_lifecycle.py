@@ -15,6 +15,7 @@ from mcs.decisions.groups.gang_recovery import (
     cancel_evictions,
     end_failed_start,
     is_start_pending,
+    must_any_stay,
     withdraw_member,
 )
 from mcs.decisions.groups.group_states import (
@@ -116,7 +117,9 @@ class GroupLifecycle:
 
     def _find_next_state(self, group: GroupView) -> GroupRecovery | None:
         record, current = group.record, classify_group(group)
-        if not self._state.policy.restart_after_s or _runs_while_switched_off(group):
+        # A member can start with a new volume after its group's move was planned.
+        must_stay = current in EVICTING_STATES and must_any_stay(self._evaluator, group.leaving)
+        if must_stay or not self._state.policy.restart_after_s or _runs_while_switched_off(group):
             return None
         if record is not None and current is RESTARTING:
             return self._continue_restart(group, record)

@@ -211,7 +211,7 @@ def test_a_claim_is_free_again_when_its_only_placement_fails():
 
 
 def test_a_gang_that_may_spread_stays_with_its_shared_claim():
-    world = VolumeWorld(3, 4, 3)
+    world = VolumeWorld(3, 4, 3, score="prefer-home")
     world.create("a b c d", spread=True, dependencies=mounts("data"))
     assert world.place() == all_in("c2", "a b c d")
 

@@ -4,9 +4,13 @@ import pytest
 
 from mcs.events.decisions import Exclusion
 from mcs.events.groups import Group
+from mcs.events.observations import End, OperatorAction
 from mcs.events.volumes import GuestState
+from mcs.lifecycle.local_wait import is_any_cluster_left
 from tests.decisions.gang_world import all_in
 from tests.decisions.volume_world import VolumeWorld
+from tests.log_builder import node
+from tests.support.partial_groups import REPLICAS, SET, wait_for_evictions
 from tests.support.volume_reports import claim, mounts
 
 INFERRED = Group(name="db", size=1, inferred=True)
@@ -120,3 +124,66 @@ def test_a_partly_started_gang_restarts_elsewhere_only_if_no_volume_is_used(clai
     world.stall("b")
     world.wait(35)
     assert world.withdraw() == withdrawn
+
+
+def test_a_partly_started_gang_is_not_evicted_from_its_data():
+    world = start_in_c2("a b", group=Group(name="gang", size=2, owner="job"))
+    world.report("a")
+    world.stall("b")
+    world.wait(610)
+    assert world.withdraw() == []
+
+
+def lose_room(claims, kind, **changes):
+    """Return a world in which a runs in c2, where its group has no room for b."""
+    world = VolumeWorld(0, 1, 0)
+    world.create("a", dependencies=mounts(claims), size=1, owner="StatefulSet/a", group=kind)
+    world.place()
+    world.report("a")
+    world.capacity("c3", node())
+    world.create(
+        "b", dependencies=mounts("logs"), size=1, owner="StatefulSet/a", group=kind | changes
+    )
+    assert world.place() == {}
+    world.wait(50)
+    return world
+
+
+@pytest.mark.parametrize("changes", [{}, {"revision": "new", "revision_number": 2}])
+@pytest.mark.parametrize(("claims", "placed"), [("", {"b": "c3"}), ("data", {})])
+def test_replicas_move_only_if_none_has_a_volume(claims, placed, changes):
+    assert lose_room(claims, SET, **changes).place() == placed
+
+
+def test_a_move_ends_if_an_old_member_starts_with_its_volume_after_all():
+    world = VolumeWorld(0, 2, 0)
+    world.create("a", **REPLICAS)
+    world.create("b", dependencies=mounts("data"), **REPLICAS)
+    world.place()
+    world.report("a")
+    world.stall("b")
+    world.settle()
+    world.capacity("c3", node())
+    world.wait(50)
+    assert world.withdraw() == ["b"]
+
+    world.report("b")
+    assert wait_for_evictions(world, 100) == []
+
+
+@pytest.mark.parametrize(("state", "is_left"), [(GuestState.OPEN, True), (GuestState.USED, False)])
+def test_a_pod_that_a_kubelet_rejects_fails_only_if_its_claim_cannot_move(state, is_left):
+    world = start_in_c2("a")
+    world.hold("c2", state=state)
+    world.delete_delegates("a", End.NEVER_CREATED)
+    assert world.place() == {}
+    assert is_any_cluster_left(world.reasons["a"], frozenset({"c2"})) == is_left
+    assert world.reasons["a"]["c1"].is_firm
+
+
+def test_a_hold_does_not_hide_that_the_source_is_cordoned():
+    world = start_in_c2("a")
+    world.command(id="1", verb=OperatorAction.CORDON, cluster="c1")
+    world.mount("b", cpu=9000)
+    world.place()
+    assert world.reasons["b"]["c1"].reason is Exclusion.CLUSTER_CORDONED
