@@ -32,6 +32,7 @@ _NOT_CHOSEN: Final = {
     Exclusion.PINNED_ELSEWHERE,
     Exclusion.GROUP_ELSEWHERE,
     Exclusion.VOLUME_ELSEWHERE,
+    Exclusion.VOLUME_PENDING,
 }
 # A summary omits the details of these exclusion reasons, because the details are commands or error
 # messages that are too long for one line.

@@ -19,7 +19,12 @@ from mcs.text.styled_text import to_plain_text
 
 _CORDONS: Final = frozenset({Exclusion.CLUSTER_CORDONED, Exclusion.VIRTUAL_NODE_CORDONED})
 _ELSEWHERE: Final = frozenset(
-    {Exclusion.PINNED_ELSEWHERE, Exclusion.GROUP_ELSEWHERE, Exclusion.VOLUME_ELSEWHERE}
+    {
+        Exclusion.PINNED_ELSEWHERE,
+        Exclusion.GROUP_ELSEWHERE,
+        Exclusion.VOLUME_ELSEWHERE,
+        Exclusion.VOLUME_PENDING,
+    }
 )
 _RANKS: Final = {result: rank for rank, result in enumerate(ClusterResult)}
 
