@@ -107,12 +107,14 @@ def relocate_stuck_pods(
                 # which is enough to move a group of size 1.
                 done.difference_update(each.uid for each in moving)
             continue
+        moving, tied = ([e for e in each if e.uid not in withdrawn] for each in (moving, tied))
         events = _build_withdrawals(state, moving, destination)
         if events and not budget.try_add_all_decisions(events):
             return False
         if not all(map(budget.try_add_decision, _build_withdrawals(state, tied, destination))):
             return False
-        withdrawn.update(each.uid for each in tied)
+        if state.features.volumes:
+            withdrawn.update(each.uid for each in moving + tied)
     return True
 
 
