@@ -59,6 +59,7 @@ def build_tenancy_policy_crd(keys: Keys) -> Json:
         nodePools=_describe(
             _build_set(_TEXT), "The only node pools that may scale up for the source."
         ),
+        storage=_describe(_build_storage_schema(), "The volumes that the source may create."),
     )
     sources = _add_rule(
         {"type": "object", "maxProperties": _MAX_SOURCES, "additionalProperties": source},
@@ -71,8 +72,17 @@ def build_tenancy_policy_crd(keys: Keys) -> Json:
         f"self.metadata.name == '{POLICY_NAME}'",
         f"a cluster has one TenancyPolicy, which must be named {POLICY_NAME}",
     )
-    summary = "The namespaces, resources and node pools that other clusters may use here."
+    summary = "The namespaces, resources, node pools and storage that other clusters may use."
     return build_crd(get_tenancy_policy_kind(keys), _describe(schema, summary))
+
+
+def _build_storage_schema() -> Json:
+    name = {**_TEXT, "maxLength": 253, "pattern": r"^(\*|[a-z0-9]([-.a-z0-9]*[a-z0-9])?)$"}
+    return _build_object(
+        "classes",
+        classes=_describe(_build_set(name), "The allowed StorageClasses, or * for all of them."),
+        limit=_describe(_QUANTITY, "The most that all claims of the source may request together."),
+    )
 
 
 def _build_template_schema() -> Json:

@@ -43,7 +43,7 @@ from mcs.names import (
     SOURCE_LABELS,
     Keys,
 )
-from mcs.quantities import PODS, parse_all
+from mcs.quantities import PODS, parse, parse_all
 
 POLICY_NAME: Final = "default"
 """The only valid name of a TenancyPolicy."""
@@ -88,10 +88,16 @@ class NamespaceTemplate(CamelCaseStruct, frozen=True, kw_only=True):
         return parse_duration_ns(self.delete_after) // SECOND_NS
 
 
+class _StorageSpec(CamelCaseStruct, frozen=True, kw_only=True):
+    classes: tuple[str, ...] = ()
+    limit: str | int | None = None
+
+
 class _SourceSpec(CamelCaseStruct, frozen=True, kw_only=True):
     namespaces: NamespaceTemplate = NamespaceTemplate()
     limits: _Quantities = {}
     node_pools: tuple[str, ...] | None = None
+    storage: _StorageSpec = _StorageSpec()
 
 
 class _PolicySpec(CamelCaseStruct, frozen=True, kw_only=True):
@@ -134,6 +140,8 @@ def _parse_rule(entry: Json) -> SourceRule:
     try:
         spec = msgspec.convert(entry, _SourceSpec)
         limits = parse_all({name: str(amount) for name, amount in spec.limits.items()})
+        size = spec.storage.limit
+        storage_limit = None if size is None else parse("storage", str(size))
     except (msgspec.ValidationError, BadQuantity) as error:
         # Ignoring the entry would lift the limits that its author meant to set.
         return SourceRule(ReportedSourceRule(limits={PODS: 0}, problem=str(error)))
@@ -144,6 +152,8 @@ def _parse_rule(entry: Json) -> SourceRule:
         priority_classes=template.priority_classes,
         limits=limits,
         node_pools=spec.node_pools,
+        storage_classes=spec.storage.classes,
+        storage_limit=storage_limit,
     )
     return SourceRule(reported, template)
 

@@ -80,7 +80,7 @@ spec:
     storage: true
     schema:
       openAPIV3Schema:
-        description: The namespaces, resources and node pools that other clusters may use here.
+        description: The namespaces, resources, node pools and storage that other clusters may use.
         type: object
         properties:
           spec:
@@ -433,6 +433,28 @@ spec:
                       items:
                         type: string
                       x-kubernetes-list-type: set
+                    storage:
+                      description: The volumes that the source may create.
+                      type: object
+                      properties:
+                        classes:
+                          description: The allowed StorageClasses, or * for all of them.
+                          type: array
+                          maxItems: 256
+                          items:
+                            type: string
+                            maxLength: 253
+                            pattern: ^(\*|[a-z0-9]([-.a-z0-9]*[a-z0-9])?)$
+                          x-kubernetes-list-type: set
+                        limit:
+                          description: The most that all claims of the source may request together.
+                          x-kubernetes-int-or-string: true
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          minimum: 0
+                          pattern: ^[0-9]{1,18}(\.[0-9]{1,3})?([KMGTPE]i|[mkMGTPE])?$
+                      required: [classes]
                 x-kubernetes-validations:
                 - rule: self.all(k, k == 'ALL' || k.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'))
                   message: each key must be the name of a cluster, or ALL
