@@ -14,7 +14,7 @@ import msgspec
 from mcs.app.history import create_history
 from mcs.app.log_source import LogSource, open_nats
 from mcs.deployment.nats_accounts import NatsRole
-from mcs.errors import Unavailable, Uncertain
+from mcs.errors import McsError, Unavailable, Uncertain
 from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import OperatorAction, OperatorCommanded
@@ -22,8 +22,10 @@ from mcs.names import OPERATOR, format_virtual_node_name
 from mcs.ports import EventLog, Stream
 from mcs.projections.state import State
 from mcs.query.errors import NotInLog
+from mcs.query.listings.claims import ClaimStatus, list_claims
 from mcs.query.status.model import SCHEDULER_INACTIVE_AFTER_S
 from mcs.runtime.timestamps import format_metav1_micro_time
+from mcs.text.remote_claims import RemoteClaimName, format_remote_claims
 
 _ATTEMPTS: Final = 3
 _MAX_SUGGESTIONS: Final = 10
@@ -89,7 +91,37 @@ async def send_operator_command(
     is_active = now_s - present.decided_ns / 1e9 < SCHEDULER_INACTIVE_AFTER_S
     inactive = "" if is_active else "\nNo scheduler is active: start one."
     hint = _format_deletion_hint(state, command) or format_drain_hint(state, command)
-    return f"Observation {sequence}: {effect}.{inactive}{hint}"
+    claims = format_claims_warning(state, command.verb, cluster)
+    return f"Observation {sequence}: {effect}.{inactive}{claims}{hint}"
+
+
+async def preview_cluster_removal(source: LogSource, cluster: str) -> str:
+    """Return the warning about the claims that the removal of a cluster would affect, or ""."""
+    try:
+        async with open_nats(source, name="mcs remove") as log:
+            history = create_history(log)
+            state = await history.at(await history.locate())
+    except McsError as error:
+        return f"\nCannot list the claims that have data in {cluster}: {error}"
+    return format_claims_warning(state, OperatorAction.REMOVE, cluster)
+
+
+def format_claims_warning(state: State, verb: OperatorAction, cluster: str) -> str:
+    """Return a warning that lists the claims that a cordon or a removal affects, or ""."""
+    if verb is OperatorAction.CORDON:
+        rows = list_claims(state, cluster=cluster)
+        text = f"These claims cannot leave {cluster}, so their new or evicted pods stay Pending"
+    elif verb is OperatorAction.REMOVE:
+        rows = [row for row in list_claims(state) if cluster in {row.source, row.cluster}]
+        text = f"These claims are kept, but are unusable unless {cluster} joins again"
+    else:
+        return ""
+    claims = format_remote_claims(
+        RemoteClaimName(row.source, row.namespace, row.name, row.cluster)
+        for row in rows
+        if row.is_in_target and row.status is not ClaimStatus.UNUSED
+    )
+    return f"\n{text}:{claims}" if claims else ""
 
 
 async def erase_log(

@@ -68,11 +68,17 @@ def remove(*, name: str, by: str, confirm_dead: bool, **options: Any) -> None:
 
     Pods that were placed in the cluster are released, so that their controllers replace them in
     other clusters. Pods that were created in the cluster are deleted from their targets.
+
+    No claim or volume is deleted. Without --confirm-dead, the command only lists the claims that
+    would become unusable.
     """
+    from mcs.app.operator_commands import preview_cluster_removal
+
     if not confirm_dead:
+        claims = asyncio.run(preview_cluster_removal(pop_log_source(options), name))
         raise click.UsageError(
             f"if {name} is still running, its pods will run twice. Make sure that it is dead, then "
-            f"run: mcs cluster remove {name} --confirm-dead"
+            f"run: mcs cluster remove {name} --confirm-dead{claims}"
         )
     _send("remove", name, by, options)
 

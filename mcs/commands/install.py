@@ -68,6 +68,14 @@ if TYPE_CHECKING:
     "their source cluster, and `kubectl exec` works. Use this option if one team owns all "
     "clusters. It implies --relay. May be repeated.",
 )
+@option_with_env_var(
+    "--share-storage",
+    is_flag=True,
+    help="Let new PersistentVolumeClaims in the namespaces of --open-namespace and "
+    "--share-namespace get their volume in the cluster where their first pod runs. Each named "
+    "cluster offers all its StorageClasses to the other clusters. Use this option if one team "
+    "owns all clusters.",
+)
 @relay_option
 @option_with_env_var(
     "--ui",
@@ -130,6 +138,7 @@ def install(
     replicas: int | None,
     namespaces: tuple[str, ...],
     shared: tuple[str, ...],
+    share_storage: bool,
     relay: bool,
     ui: bool,
     target_only: bool,
@@ -155,12 +164,17 @@ def install(
     from mcs.install import install as installation
     from mcs.install.plan import InstallOptions
 
+    if share_storage and not (namespaces or shared):
+        raise click.UsageError(
+            "--share-storage needs a namespace: add --share-namespace NAME or --open-namespace NAME"
+        )
     options = InstallOptions(
         clusters=clusters,
         image=image,
         replicas=replicas,
         open=namespaces,
         shared=shared,
+        share_storage=share_storage,
         relay=relay,
         ui=ui,
         target_only=target_only,

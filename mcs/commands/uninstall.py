@@ -29,12 +29,13 @@ from mcs.commands.cli_support.options import (
     is_flag=True,
     help="Delete the pods that run in another cluster or wait for a cluster, and the pods from "
     "other clusters. Without this option, the command fails if any such pods exist. Replacement "
-    "pods that controllers create run locally.",
+    "pods that controllers create run locally. The option is also required if claims have their "
+    "data in another cluster. Those claims and their data are kept.",
 )
 @nats_dir_option
 @contexts_argument
 def uninstall(*, clusters: tuple[str, ...], nats_dir: str, delete_pods: bool) -> None:
-    """Remove mcs and all objects that it created from clusters.
+    """Remove mcs and its objects from clusters, but keep your volumes.
 
     If `mcs install` deployed NATS in one of the clusters, the command also deletes NATS, the event
     log and all credentials. Otherwise, the remaining clusters continue to work as a federation.

@@ -1,7 +1,7 @@
 """The objects that open a namespace to other clusters, or share it with them completely.
 
-An *open* namespace accepts pods from other clusters. A *shared* namespace gives every other consent
-too: its remote pods keep their Services and their identity, and `kubectl exec` works.
+An *open* namespace accepts pods from other clusters. A *shared* namespace also lets its remote pods
+keep their Services and their identity, and allows `kubectl exec`. Neither consents to storage.
 """
 
 from __future__ import annotations

@@ -50,6 +50,7 @@ from mcs.install.ownership import check_no_foreign_owners, create_namespaces
 from mcs.install.plan import InstallOptions, annotate_image_id, build_cluster_manifests
 from mcs.install.platform_warnings import warn_about_platforms_afterwards
 from mcs.install.rollouts import wait_for_replaced_pods, wait_for_workloads
+from mcs.install.shared_storage import grant_storage, plan_storage_grant
 from mcs.install.sites import NAMESPACE, InstallationSite, connect_to_clusters
 from mcs.install.smoke_test import run_test_pods
 from mcs.install.waiting import InstallProgress
@@ -131,6 +132,8 @@ async def install(
                 secrets = _read_secrets(site, layout, folder)
                 objects = annotate_image_id(planned[site.name].objects, image_ids[site.name])
                 tasks.create_task(_install_site(site, options, objects, secrets, progress))
+        for site in sites if options.share_storage else ():
+            await grant_storage(site, _list_known_clusters(sites, folder), progress)
         cordoned = await wait_for_clusters_to_join(sites, folder, progress, options.policy)
         for name in sorted(cordoned.intersection(names)):
             progress.warn(f"{name} is cordoned, so it gets no test pod")
@@ -140,13 +143,13 @@ async def install(
         async with warn_about_platforms_afterwards(sites, progress):
             await run_test_pods(tested, images, progress)
         for site in layout.ui_sites:
-            scope = ("--context", site.context, "--namespace", NAMESPACE)
-            forward = shlex.join(
-                ["kubectl", *scope, "port-forward", f"deployment/{UI_APP}", "8440"]
-            )
-            progress.done(
-                f"To open the web UI of {site.name} at http://127.0.0.1:8440, run: {forward}"
-            )
+            progress.done(_describe_ui_access(site))
+
+
+def _describe_ui_access(site: InstallationSite) -> str:
+    scope = ("--context", site.context, "--namespace", NAMESPACE)
+    forward = shlex.join(["kubectl", *scope, "port-forward", f"deployment/{UI_APP}", "8440"])
+    return f"To open the web UI of {site.name} at http://127.0.0.1:8440, run: {forward}"
 
 
 async def render_install_manifests(options: InstallOptions, folder: CredentialsFolder) -> str:
@@ -168,7 +171,11 @@ async def render_install_manifests(options: InstallOptions, folder: CredentialsF
             nats, notes = await plan_nats_objects(layout.server, port=options.nats_port)
             objects[layout.server.name][:0] = nats
             kept += notes
-    withheld = [warning for each in planned.values() for warning in each.warnings]
+        withheld = [warning for each in planned.values() for warning in each.warnings]
+        for site in sites if options.share_storage else ():
+            grant = await plan_storage_grant(site, _list_known_clusters(sites, folder))
+            kept += grant.notes
+            withheld += grant.warnings
     if joins:
         kept.append(f"The clusters join the federation of {', '.join(folder.list_clusters())}")
     settings = [each for site in sites for each in compare_settings(site, objects[site.name])]

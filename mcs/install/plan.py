@@ -32,9 +32,11 @@ from mcs.install.kept_settings import (
     keep_installed_settings,
     read_literal_variables,
 )
+from mcs.install.shared_storage import add_storage_labels
 from mcs.install.sites import NAMESPACE, InstallationSite
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.names import RELAY_APP
+from mcs.settings import SOURCE
 
 _DEFAULT_REPLICAS: Final = 2
 # `--replicas` applies only to these Deployments.
@@ -50,7 +52,8 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
         replicas: The number of replicas of the agent, the relay and the scheduler, or None to keep
             the installed numbers.
         open: The namespaces whose pods may run in all clusters.
-        shared: The namespaces that get every consent. They imply `relay`.
+        shared: The namespaces that also share Services and identities. They imply `relay`.
+        share_storage: Whether the claims of the open and shared namespaces may be in any cluster.
         relay: Whether to install the relay.
         ui: Whether to install the web UI in one of the clusters.
         target_only: Whether the clusters only run pods for other clusters.
@@ -69,6 +72,7 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
     replicas: int | None = None
     open: Sequence[str] = ()
     shared: Sequence[str] = ()
+    share_storage: bool = False
     relay: bool = False
     ui: bool = False
     target_only: bool = False
@@ -140,6 +144,8 @@ def build_cluster_manifests(
             for manifest in build_shared_namespace_objects(name, peers, site.roles, NAMESPACE)
         ),
     ]
+    if options.share_storage and SOURCE in site.roles:
+        add_storage_labels(objects, {*options.open, *options.shared}, peers)
     for manifest in objects:
         if manifest["kind"] == "Deployment":
             _configure_deployment(site, manifest, options)

@@ -16,9 +16,9 @@ from mcs.errors import AlreadyExists, Forbidden, NotReady
 from mcs.install.removal import delete_and_wait
 from mcs.install.rollouts import diagnose_pod
 from mcs.install.sites import InstallationSite, build_namespace
-from mcs.install.waiting import InstallProgress, poll_until_ready
+from mcs.install.waiting import DEFAULT_TIMEOUT_S, InstallProgress, poll_until_ready
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata
+from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, PODS, Metadata
 from mcs.kubernetes.pod_state import PROXY_STATES, get_pod_state
 from mcs.names import OPEN_NAMESPACE, Keys, format_virtual_node_name
 from mcs.settings import SOURCE, TARGET
@@ -63,13 +63,24 @@ async def _clean_up(sites: Sequence[InstallationSite], progress: InstallProgress
 
     The order matters, because an agent may not release a pod once its namespace is gone.
     """
-    for kind, name in ((PODS, _POD), (NAMESPACES, NAMESPACE)):
-        objects = [kind.type(metadata=Metadata(name=name, namespace=NAMESPACE))]
-        deletions = (
-            delete_and_wait(site, kind, objects, progress, limit_s=_CLEANUP_TIMEOUT_S)
-            for site in sites
-        )
-        await asyncio.gather(*deletions)
+    pods = [PODS.type(metadata=Metadata(name=_POD, namespace=NAMESPACE))]
+    limit_s = _CLEANUP_TIMEOUT_S
+    await asyncio.gather(
+        *(delete_and_wait(site, PODS, pods, progress, limit_s=limit_s) for site in sites)
+    )
+    await asyncio.gather(*(remove_test_namespace(site, progress, limit_s) for site in sites))
+
+
+async def remove_test_namespace(
+    site: InstallationSite, progress: InstallProgress, limit_s: float = DEFAULT_TIMEOUT_S
+) -> None:
+    """Delete the namespace of the test pods. If it has claims, only close it to other clusters."""
+    if (await site.api.list(CLAIMS, namespace=NAMESPACE)).items:
+        await site.apply([build_namespace(NAMESPACE)])
+        progress.warn(f"Kept namespace {NAMESPACE} in {site.name}, because it has volume claims")
+        return
+    namespace = NAMESPACES.type(metadata=Metadata(name=NAMESPACE))
+    await delete_and_wait(site, NAMESPACES, [namespace], progress, limit_s=limit_s)
 
 
 async def _run_pod(

@@ -24,6 +24,7 @@ from mcs.install.checks.collectors.admission import (
 )
 from mcs.install.checks.collectors.installation import read_agent_environment, read_switch
 from mcs.install.checks.off_switch import format_switch_command
+from mcs.install.remote_claims import fetch_remote_claims
 from mcs.install.switch_release import SwitchedCluster, WaitingPodReleaser
 from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.json_data import get_dict
@@ -31,6 +32,7 @@ from mcs.kubernetes.kinds import LEASES, NAMESPACES, WEBHOOKS
 from mcs.names import DEFAULT_DOMAIN, Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.timestamps import format_metav1_micro_time
+from mcs.text.remote_claims import format_remote_claims
 
 T = TypeVar("T")
 _ATTEMPTS: Final = 5
@@ -82,12 +84,28 @@ async def switch_contexts(
         clusters = [each for each in results if each is not None]
         if off and clusters:
             await asyncio.gather(*(report_failure(c.context, release(c)) for c in clusters))
+            await asyncio.gather(*(warn_about_remote_claims(c, progress) for c in clusters))
             command = format_switch_command("on", [each.context for each in clusters], namespace)
             progress.done(f"To switch mcs on again, run: {command}")
     if failed:
         raise NotReady(
             f"cannot finish switching mcs {position} in {', '.join(sorted(failed))}. Fix the error "
             "above, and run the same command again"
+        )
+
+
+async def warn_about_remote_claims(cluster: SwitchedCluster, progress: InstallProgress) -> None:
+    """List the claims whose new pods cannot start while mcs is switched off in a cluster."""
+    try:
+        claims = await fetch_remote_claims(cluster.api, cluster.name or cluster.context)
+    except ClusterError as error:
+        # The switch has taken effect, so the command must not report a failure.
+        progress.warn(f"{cluster.context}: cannot list the claims that need mcs: {error}")
+        return
+    if claims:
+        progress.warn(
+            f"{cluster.context}: new pods that mount these claims stay Pending while mcs is "
+            f"switched off:{format_remote_claims(claims)}"
         )
 
 

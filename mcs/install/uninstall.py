@@ -1,4 +1,4 @@
-"""The implementation of `mcs uninstall`, which removes everything that mcs created.
+"""The implementation of `mcs uninstall`, which removes what mcs created, except for volumes.
 
 It needs neither NATS nor running agents, so it can also remove a broken installation. The webhooks
 are deleted first, so that replacement pods from controllers are ordinary pods.
@@ -7,7 +7,7 @@ are deleted first, so that replacement pods from controllers are ordinary pods.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
@@ -15,6 +15,8 @@ import msgspec
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.admission.agent_policies import COPIES_ROLE
+from mcs.admission.agent_volume_policies import AGENT_CLAIMS_POLICY, AGENT_VOLUMES_POLICY
+from mcs.admission.claim_policies import GUEST_CLAIMS_POLICY
 from mcs.admission.policies import ADMISSION_API
 from mcs.agent.copies.namespace_access import ROLE_BINDINGS
 from mcs.deployment.kinds import get_kind_of_manifest
@@ -30,11 +32,13 @@ from mcs.install.ownership import (
     is_empty_namespace_created_by_install,
 )
 from mcs.install.plan import InstallOptions, build_cluster_manifests
+from mcs.install.remote_claims import fetch_remote_claims, is_guest_claim, is_held_claim
 from mcs.install.removal import delete_and_wait
 from mcs.install.sites import NAMESPACE, InstallationSite, build_namespace, connect_to_clusters
 from mcs.install.smoke_test import NAMESPACE as TEST_NAMESPACE
+from mcs.install.smoke_test import remove_test_namespace
 from mcs.install.waiting import InstallProgress
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import (
     CLAIMS,
     CONFIG_MAPS,
@@ -57,6 +61,7 @@ from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.kubernetes.objects.tenancy import CREATED_FOR_LABEL, build_opening_labels, get_creator
 from mcs.kubernetes.ownership import PodRole, classify_pod
 from mcs.kubernetes.pod_state import PodState, get_pod_state
+from mcs.kubernetes.volumes.locations import CLAIM_HOLD_POLICY
 from mcs.names import (
     EXEC_ROLE,
     NAMESPACE_LABEL,
@@ -66,10 +71,19 @@ from mcs.names import (
     format_stand_in_namespace,
 )
 from mcs.networking.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
+from mcs.text.remote_claims import format_remote_claims
 
 _VIRTUAL_NODE_SELECTOR: Final = f"{VIRTUAL_NODE_TAINT}={PROVIDER}"
 _STAND_IN_NAMESPACE: Final = format_stand_in_namespace(NAMESPACE)
 _MAX_LISTED: Final = 10
+# These policies protect data, so they must stay in force for as long as the agent runs.
+_VOLUME_POLICIES: Final = {
+    AGENT_CLAIMS_POLICY,
+    AGENT_VOLUMES_POLICY,
+    CLAIM_HOLD_POLICY,
+    GUEST_CLAIMS_POLICY,
+}
+_REINSTALL: Final = "install mcs again with the same cluster names"
 
 
 async def uninstall(
@@ -85,14 +99,15 @@ async def uninstall(
         clusters: The clusters, each given as `CONTEXT` or `NAME=CONTEXT`.
         folder: The NATS credentials. They are deleted if NATS is removed.
         progress: The progress display.
-        delete_pods: Whether to delete elected pods and delegates. If false, none may exist.
+        delete_pods: Whether to delete elected pods and delegates. If false, none may exist, and
+            no claim may depend on mcs.
 
     Returns:
         The names of the clusters, if their federation continues without them. The list is empty if
         NATS was removed too.
 
     Raises:
-        BadSettings: Elected pods or delegates exist, an mcs namespace contains other workloads, or
+        BadSettings: Pods or claims need mcs, an mcs namespace contains other workloads, or
             the remaining clusters use a NATS server that would be removed.
         NotReady: An object was not deleted in time. The message names it.
         ClusterError: An API server does not respond, or rejected a request.
@@ -117,9 +132,8 @@ async def uninstall(
         for site in sites:
             own = [NAMESPACE, _STAND_IN_NAMESPACE, *([SERVER_NAMESPACE] if site is server else [])]
             await check_namespaces_safe_to_delete(site, own)
-        pods = {site.name: await _list_pods_by_role(site) for site in sites}
         if not delete_pods:
-            _check_no_managed_pods(pods)
+            await check_nothing_needs_mcs(sites)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
                 tasks.create_task(remove_from_cluster(site, progress))
@@ -147,33 +161,65 @@ async def _list_pods_by_role(site: InstallationSite) -> dict[PodRole, list[Pod]]
     return by_role
 
 
-def _check_no_managed_pods(pods: Mapping[str, Mapping[PodRole, Sequence[Pod]]]) -> None:
-    """Raise `BadSettings` if there are elected pods or delegates other than test pods."""
-    names = [
-        f"{cluster} {pod.metadata.namespace}/{pod.metadata.name}"
-        for cluster, by_role in pods.items()
-        for pod in (*by_role[PodRole.PROXY], *by_role[PodRole.DELEGATE])
-        if pod.metadata.namespace != TEST_NAMESPACE
-    ]
+async def check_nothing_needs_mcs(sites: Sequence[InstallationSite]) -> None:
+    """Raise `BadSettings` if claims, or pods other than test pods, depend on mcs."""
+    names, claims, problems = [], [], []
+    for site in sites:
+        by_role = await _list_pods_by_role(site)
+        names += [
+            f"{site.name} {pod.metadata.namespace}/{pod.metadata.name}"
+            for pod in (*by_role[PodRole.PROXY], *by_role[PodRole.DELEGATE])
+            if pod.metadata.namespace != TEST_NAMESPACE
+        ]
+        claims += await fetch_remote_claims(site.api, site.name)
     if names:
         more = f" and {len(names) - _MAX_LISTED} more" if len(names) > _MAX_LISTED else ""
-        raise BadSettings(
+        problems.append(
             f"these pods need mcs: {', '.join(names[:_MAX_LISTED])}{more}. Wait for them to "
             "finish, or delete them. With --delete-pods, all of them are deleted: their "
             "replacements run locally, and pods without a controller are lost"
         )
+    if claims:
+        problems.append(
+            f"these claims need mcs to reach their data:{format_remote_claims(claims)}\n"
+            "Copy the data that you need, and delete the claims. With --delete-pods, the claims "
+            f"and their data are kept, but their pods cannot start until you {_REINSTALL}"
+        )
+    if problems:
+        raise BadSettings("\n".join(problems))
 
 
-async def remove_from_cluster(site: InstallationSite, progress: InstallProgress) -> None:
-    """Remove all components of mcs from a cluster, except for the NATS server."""
-    options = InstallOptions(clusters=(), image="", relay=True)
-    objects = build_cluster_manifests(site, options, url="", scheduler=True, known=())
+async def _remove_agent_and_policies(
+    site: InstallationSite, objects: Sequence[Json], progress: InstallProgress
+) -> None:
+    """Delete the namespaces of mcs, and the webhooks and admission policies in `objects`."""
+    admission = [each for each in objects if each["apiVersion"] == ADMISSION_API]
     # Only an admission policy keeps users from storing PlacementQueries, so their permission to
     # create these objects must end first.
     query_rbac = filter(is_query_binding, objects)
-    admission = [each for each in objects if each["apiVersion"] == ADMISSION_API]
-    await _delete_manifests(site, [*query_rbac, *admission], progress)
+    early = [each for each in admission if _get_name(each) not in _VOLUME_POLICIES]
+    await _delete_manifests(site, [*query_rbac, *early], progress)
     await _delete_namespaces(site, [NAMESPACE, _STAND_IN_NAMESPACE], progress)
+    late = [each for each in admission if _get_name(each) in _VOLUME_POLICIES]
+    # The agent is gone, so no claim can become held after this check.
+    if any(map(is_held_claim, (await site.api.list(CLAIMS)).items)):
+        late = [each for each in late if _get_name(each) != CLAIM_HOLD_POLICY]
+        progress.warn(
+            f"Kept the admission policy {CLAIM_HOLD_POLICY} in {site.name}, because held claims "
+            "would otherwise get a second, empty volume"
+        )
+    await _delete_manifests(site, late, progress)
+
+
+def _get_name(manifest: Json) -> str:
+    return str(get_dict(manifest, "metadata")["name"])
+
+
+async def remove_from_cluster(site: InstallationSite, progress: InstallProgress) -> None:
+    """Remove all components of mcs from a cluster, except for the NATS server and volumes."""
+    options = InstallOptions(clusters=(), image="", relay=True)
+    objects = build_cluster_manifests(site, options, url="", scheduler=True, known=())
+    await _remove_agent_and_policies(site, objects, progress)
     pods = await _list_pods_by_role(site)
     await delete_and_wait(site, PODS, pods[PodRole.DELEGATE], progress)
     for kind, label in _list_agent_created_kinds(Keys(site.domain)):
@@ -195,10 +241,11 @@ async def remove_from_cluster(site: InstallationSite, progress: InstallProgress)
     # Force the deletion, because no kubelet is left to confirm it for pods on virtual nodes.
     virtual_node_pods = [*pods[PodRole.PROXY], *pods[PodRole.FOREIGN]]
     await delete_and_wait(site, PODS, virtual_node_pods, progress, grace_s=0)
-    await _delete_namespaces(site, [TEST_NAMESPACE], progress)
+    await remove_test_namespace(site, progress)
     await remove_created_namespaces(site, progress)
     await remove_hold_lists(site)
-    await _delete_manifests(site, objects, progress)
+    others = [each for each in objects if _get_name(each) != CLAIM_HOLD_POLICY]
+    await _delete_manifests(site, others, progress)
     enabled = [
         each
         for each in (await site.api.list(NAMESPACES)).items
@@ -215,20 +262,34 @@ async def remove_from_cluster(site: InstallationSite, progress: InstallProgress)
     # a Namespace without labels does that, and keeps the labels that other clients added.
     names = {each.metadata.name for each in enabled}
     await site.apply(map(build_namespace, sorted(names.difference(unused))))
+    if claims := format_remote_claims(await fetch_remote_claims(site.api, site.name)):
+        progress.warn(f"{site.name}: kept these claims. To use them, {_REINSTALL}:{claims}")
     progress.done(f"Removed mcs from {site.name}")
 
 
 async def remove_created_namespaces(site: InstallationSite, progress: InstallProgress) -> None:
     """Delete the namespaces that the agent created for other clusters, unless they are in use.
 
-    A namespace with pods or claims becomes an ordinary namespace. It keeps its quota and policies,
-    and a later installation neither opens nor deletes it.
+    A namespace with guest claims stays unchanged, so that a later installation can use it. That
+    installation admits no pods to the namespace until a TenancyPolicy matches its name.
+
+    Any other namespace with pods or claims becomes an ordinary namespace. It keeps its quota and
+    policies, and a later installation neither opens nor deletes it.
     """
+    claims = (await site.api.list(CLAIMS)).items
+    with_guests = {each.metadata.namespace for each in claims if is_guest_claim(each)}
     bindings = (await site.api.list(ROLE_BINDINGS, labels=CREATED_FOR_LABEL)).items
-    await delete_and_wait(site, ROLE_BINDINGS, bindings, progress)
+    obsolete = [each for each in bindings if each.metadata.namespace not in with_guests]
+    await delete_and_wait(site, ROLE_BINDINGS, obsolete, progress)
     unused = []
     for namespace in (await site.api.list(NAMESPACES, labels=CREATED_FOR_LABEL)).items:
         name = namespace.metadata.name
+        if name in with_guests:
+            progress.warn(
+                f"Kept namespace {name} in {site.name}, because it has guest claims. A new "
+                "installation can use it after you apply the TenancyPolicy again"
+            )
+            continue
         contents = [await site.api.list(kind, namespace=name) for kind in (PODS, CLAIMS)]
         if not any(each.items for each in contents):
             unused.append(name)

@@ -55,6 +55,8 @@ READY_POLL_S: Final = 0.5
 SWEEP_S: Final = 5.0
 # The longest interval between two checks of whether a namespace is empty.
 MAX_CHECK_INTERVAL_S: Final = 600.0
+# A deletion without a response may take effect until the API server aborts it after 60 seconds.
+_LATE_DELETION_S: Final = 65.0
 
 _logger = logging.getLogger(__name__)
 
@@ -68,6 +70,7 @@ class _NamespaceProgress:
         empty_since_s: The time of the first check that found the namespace empty after its use.
         checked_s: The time of the last check for pods and claims.
         is_deleted: Whether the API server has accepted the request to delete the namespace.
+        deletable_until_s: The time until which such a request may still take effect.
     """
 
     def __init__(self, name: str, now_s: float) -> None:
@@ -77,6 +80,7 @@ class _NamespaceProgress:
         self.empty_since_s: float | None = None
         self.checked_s = now_s
         self.is_deleted = False
+        self.deletable_until_s = now_s
 
 
 class CreatedNamespaceController:
@@ -148,6 +152,9 @@ class CreatedNamespaceController:
         async with progress.lock:
             progress.empty_since_s = None
             is_terminating = progress.is_deleted or bool(namespace.metadata.deletion_timestamp)
+            # A late deletion of the namespace would also delete the data of a new guest claim.
+            if placement.claims and self._clock.monotonic() < progress.deletable_until_s:
+                is_terminating = True
             if text := check_created_namespace(rule, progress.name, is_terminating=is_terminating):
                 return rejections.reject_by_tenancy_policy(placement, text)
             if progress.ready_s is None:
@@ -233,6 +240,7 @@ class CreatedNamespaceController:
                 # The request may take effect without a response, so later delegates must find out
                 # again whether the namespace is usable.
                 progress.ready_s = None
+                progress.deletable_until_s = self._clock.monotonic() + _LATE_DELETION_S
                 # The preconditions protect a namespace whose label was just removed to keep it.
                 await self._cluster.delete(
                     NAMESPACES,

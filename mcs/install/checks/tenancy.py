@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from mcs.events.tenancy import ReportedSourceRule
+from mcs.events.volumes import ANY_CLASS
 from mcs.install.checks.agent import NEEDS_MEMBERSHIP
 from mcs.install.checks.check import HealthCheckDefinition, HealthProblem, format_kubectl_command
 from mcs.install.checks.cluster_facts import ClusterFacts
@@ -13,6 +14,7 @@ from mcs.kubernetes.objects.tenancy import POLICY_NAME
 from mcs.names import ALL_SOURCES
 from mcs.projections.state import State
 from mcs.projections.tenancy import list_source_rules
+from mcs.projections.volumes import list_storage_profiles
 
 
 def _check_tenancy_policy(facts: ClusterFacts) -> Iterator[HealthProblem]:
@@ -37,6 +39,10 @@ def _list_unknown_names(
     for name in rule.priority_classes or ():
         if state.objects.get_priority_class(target, name) is None:
             yield f"names the PriorityClass {name}, which does not exist"
+    classes = list_storage_profiles(state, target)
+    for name in rule.storage_classes:
+        if name != ANY_CLASS and name not in classes:
+            yield f"names the StorageClass {name}, which does not exist"
     pools = {node.pool for node in state.inventory.nodes.get(target, {}).values()}
     for name in rule.node_pools or ():
         if name not in pools and (target, name) not in state.inventory.prospects.pools:

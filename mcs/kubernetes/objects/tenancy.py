@@ -43,7 +43,7 @@ from mcs.names import (
     SOURCE_LABELS,
     Keys,
 )
-from mcs.quantities import PODS, parse, parse_all
+from mcs.quantities import PODS, parse_all
 
 POLICY_NAME: Final = "default"
 """The only valid name of a TenancyPolicy."""
@@ -141,7 +141,7 @@ def _parse_rule(entry: Json) -> SourceRule:
         spec = msgspec.convert(entry, _SourceSpec)
         limits = parse_all({name: str(amount) for name, amount in spec.limits.items()})
         size = spec.storage.limit
-        storage_limit = None if size is None else parse("storage", str(size))
+        storage_limit = None if size is None else parse_all({"storage": str(size)})["storage"]
     except (msgspec.ValidationError, BadQuantity) as error:
         # Ignoring the entry would lift the limits that its author meant to set.
         return SourceRule(ReportedSourceRule(limits={PODS: 0}, problem=str(error)))

@@ -4,6 +4,7 @@ import pytest
 
 from tests.support.installation_facts import joined, problems
 from tests.support.observed_objects import rule
+from tests.support.stored_claims import storage_class
 
 
 @pytest.mark.parametrize(
@@ -13,11 +14,12 @@ from tests.support.observed_objects import rule
         (rule("c7"), "no other cluster", True),
         (rule("ALL", priority_classes=("btach",)), "PriorityClass btach", True),
         (rule("c2", node_pools=("sopt",)), "node pool sopt", True),
+        (rule("c2", storage_classes=("*", "fast", "fsat")), "StorageClass fsat", True),
     ],
 )
 def test_a_mistake_in_the_policy_is_reported(entry, text, is_warning):
     world = joined()
-    world.capacity("c1", entry)
+    world.capacity("c1", entry, storage_class("fast"))
 
     problem = problems(world)["tenancy-policy"]
 

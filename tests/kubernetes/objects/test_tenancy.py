@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.events.tenancy import ReportedSourceRule
+from mcs.events.tenancy import ReportedSourceRule, parse_source_rule
 from mcs.kubernetes.objects.tenancy import SourceRule, TenancyPolicy, resolve_source_rules
 
 
@@ -33,3 +33,8 @@ def test_an_invalid_limit_allows_no_storage():
     rule = resolve(a={"storage": {"classes": ["*"], "limit": "much"}})["a"].reported
     assert "much" in rule.problem
     assert rule.storage_classes == ()
+
+
+def test_a_huge_limit_does_not_make_the_reported_rule_unreadable():
+    rule = resolve(a={"storage": {"classes": ["*"], "limit": "999Ei"}})["a"].reported
+    assert parse_source_rule(msgspec.json.encode(rule).decode()) == rule
