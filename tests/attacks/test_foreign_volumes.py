@@ -3,8 +3,8 @@
 import pytest
 
 from mcs.kubernetes.kinds import CLAIMS
-from tests.attacks.test_uninvited_pods import FROM_C1, rejection, sends
-from tests.attacks.test_volume_policies import claim, guest
+from tests.attacks.claims import claim, guest
+from tests.attacks.unreported_pods import FROM_C1, rejection, sends
 from tests.control_planes.pods import condition, path, pod
 from tests.decisions.placements import DELEGATE
 from tests.support.executor_target import Target, placed

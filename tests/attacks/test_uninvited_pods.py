@@ -6,33 +6,19 @@ created them.
 
 import pytest
 
-from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, SERVICE_ACCOUNTS
 from tests.attacks.conftest import refused, user_of
+from tests.attacks.unreported_pods import FROM_C1, rejection, sends
 from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.pods import DOMAIN, condition, path, plain, pod
 from tests.decisions.placements import DELEGATE
 from tests.support.executor_target import Target, placed
-from tests.support.members import USER_POD, Home
 from tools.polling import eventually
 
 pytestmark = pytest.mark.virtual_time
 
 ENABLED = {"multicluster-scheduler": "enabled"}
-FROM_C1 = {"from.multicluster-scheduler/c1": "enabled"}
 FORGED = {f"{DOMAIN}/creator": "admin", f"{DOMAIN}/creator-groups": "system:masters"}
-
-
-def sends(**spec):
-    """Fake a source agent that sends this pod, regardless of what it reported to the log."""
-    return Home(spec={**USER_POD["spec"], **spec})
-
-
-async def rejection(target, attempt=1):
-    target.decide(placed(attempt, home=target.home))
-    found = await eventually(lambda: target.published(DelegateRejected))
-    assert await target.pod(DELEGATE) is None
-    return found[-1]
 
 
 async def test_a_target_rejects_a_placement_from_a_source_that_the_namespace_labels_do_not_allow():

@@ -18,7 +18,7 @@ from mcs.kubernetes.volumes.locations import (
     PROVISIONING_ANNOTATIONS,
     SELECTED_NODE,
 )
-from mcs.names import Keys
+from tests.attacks.claims import CLUSTER, HOLD, KEYS, SPEC, STATE, claim, guest, meta
 from tests.attacks.conftest import refused, user_of
 from tests.control_planes.pods import path, plain
 from tools.cluster.api import ApiError
@@ -27,8 +27,6 @@ from tools.polling import eventually
 
 pytestmark = pytest.mark.kubernetes
 
-KEYS = Keys()
-HOLD, CLUSTER, STATE = KEYS.claim_hold, KEYS.volume_cluster_label, KEYS.guest_state_label
 PROTECTION = "kubernetes.io/pvc-protection"
 VOLUMES = "/api/v1/persistentvolumes"
 CLASSES = "/apis/storage.k8s.io/v1/storageclasses"
@@ -38,29 +36,13 @@ OPEN = {
     "from.multicluster-scheduler/c3": "enabled",
     "volumes.multicluster-scheduler/c2": "enabled",
 }
-SPEC = {"accessModes": ["ReadWriteOnce"], "storageClassName": "disk"}
 OWNER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": "gone"}
 LARGER = {"spec": {"resources": {"requests": {"storage": "2Gi"}}}}
 _numbers = itertools.count(1)
 
 
-def meta(**fields):
-    return {"metadata": fields}
-
-
 def hold(cluster="c2", **fields):
     return meta(labels={HOLD: "g", CLUSTER: cluster}, finalizers=[PROTECTION, HOLD], **fields)
-
-
-def claim(name="data", **spec):
-    size = {"resources": {"requests": {"storage": "1Gi"}}}
-    kind = {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
-    return {**kind, **meta(name=name), "spec": SPEC | size | spec}
-
-
-def guest(source="c3", state="created", name=None, **spec):
-    labels = {KEYS.source_label: source, STATE: state}
-    return claim(**spec) | meta(name=name or f"mcs-{source}-u", labels=labels)
 
 
 def placeholder(stored, **spec):
