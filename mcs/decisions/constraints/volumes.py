@@ -138,7 +138,7 @@ class VolumeConstraint(Constraint):
         """Close the same clusters as `list_stages`, also between two members of a group."""
         if not (closed := self._list_closed(pods)):
             return None
-        return np.array([name not in closed for name in self.fleet.clusters]) * MAX_REPLICAS
+        return np.array([0 if name in closed else MAX_REPLICAS for name in self.fleet.clusters])
 
     def explain(self, pods: EquivalenceClass, verdicts: VerdictsByCluster) -> VerdictsByCluster:
         """Return the verdicts that name the claims which keep the pods out of each cluster."""

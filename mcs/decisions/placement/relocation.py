@@ -71,9 +71,7 @@ def relocate_stuck_pods(
     ties = _Ties(evaluator, withdrawn_gangs)
     for placement in _find_candidates(state):
         proxy = proxies[placement.uid]
-        if proxy.group_key in withdrawn_gangs or placement.gang_failure is not None:
-            continue
-        if placement.uid in withdrawn:
+        if proxy.uid in withdrawn or proxy.group_key in withdrawn_gangs or placement.gang_failure:
             continue
         lacks_node = placement.seen is not None and not placement.seen.node
         grows = bool(state.inventory.get_pool_to_scale_up(placement.id)) or (
