@@ -62,7 +62,7 @@ class KubeScheduler:
         # The informer sees a new binding only after a delay. Until then, this dictionary maps the
         # uid of the bound pod to its node.
         self._bound: dict[str, str] = {}
-        self._volumes = storage and VolumeBinder(storage.objects, clock)
+        self._volumes = VolumeBinder(storage.objects, clock) if storage else None
         if storage is not None:
             storage.objects.listeners.append(self._changed.set)
 
