@@ -172,6 +172,20 @@ class WorkloadRef(CamelCaseStruct, frozen=True, kw_only=True):
     pod_group_replica_key: str | None = None
 
 
+class ClaimVolumeSource(CamelCaseStruct, frozen=True, kw_only=True):
+    """The `persistentVolumeClaim` of a pod's volume."""
+
+    claim_name: str = ""
+
+
+class PodVolume(CamelCaseStruct, frozen=True, kw_only=True):
+    """The fields of a pod's volume that identify its claim."""
+
+    name: str = ""
+    persistent_volume_claim: ClaimVolumeSource | None = None
+    ephemeral: CamelCaseStruct | None = None
+
+
 class PodSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """The fields of a pod's `spec` that mcs reads."""
 
@@ -195,6 +209,7 @@ class PodSpec(CamelCaseStruct, frozen=True, kw_only=True):
     workload_ref: WorkloadRef | None = None
     subdomain: str | None = None
     service_account_name: str | None = None
+    volumes: tuple[PodVolume, ...] | None = None
 
 
 class Condition(CamelCaseStruct, frozen=True, kw_only=True):
@@ -384,6 +399,7 @@ class ObjectReference(CamelCaseStruct, frozen=True, kw_only=True):
     """A reference to the object that an Event is about."""
 
     uid: str = ""
+    name: str = ""
 
 
 class EventSource(CamelCaseStruct, frozen=True, kw_only=True):

@@ -153,6 +153,9 @@ class DelegateReporter:
                 extra=fields,
             )
             return
+        if self.unhandled.is_awaiting_volume(observed):
+            # kube-scheduler reports the same errors for slow and for failed provisioning.
+            observed = msgspec.structs.replace(observed, problem="")
         if unhandled := self.unhandled.find_problem(pod, observed):
             # Autoscalers react only to pods that a scheduler has marked as unschedulable.
             observed = msgspec.structs.replace(

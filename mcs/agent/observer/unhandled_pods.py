@@ -15,6 +15,7 @@ from typing import Final
 from mcs.events.observations import DelegateObserved, NodeObserved
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.observations import is_unschedulable
+from mcs.kubernetes.status.provisioning import ProvisioningStage, ProvisioningStatus
 from mcs.names import split_placement_id
 from mcs.ports import Clock
 from mcs.runtime.workqueue import WorkQueue
@@ -37,6 +38,8 @@ CREATION_WAIT_S: Final = 300.0
 """How long a kubelet may show no progress with the containers before its delegate is reported."""
 PULL_WAIT_S: Final = 1800.0
 """The time that replaces `CREATION_WAIT_S` during an image pull, which reports no progress."""
+PROVISIONING_WAIT_S: Final = 900.0
+"""How long a provisioner may work on a volume before its delegate is reported."""
 _MAX_DOUBLINGS: Final = 10
 _WAIT_AFTER_EVENT_S: Final = {
     "Pulling": PULL_WAIT_S,
@@ -63,6 +66,7 @@ class UnhandledPodTimer:
         self._waits: dict[str, tuple[float, float]] = {}
         # The time limit of the step that each placement's kubelet is working on.
         self._step_limits_s: dict[str, float] = {}
+        self._provisioning: dict[str, ProvisioningStatus] = {}
         self._timers = WorkQueue(self._on_timer, clock, name="unhandled pods", workers=1)
 
     async def run(self) -> None:
@@ -82,6 +86,10 @@ class UnhandledPodTimer:
             return ""
         if placement not in self._waits or self._waits[placement][0] != limit_s:
             self._start_timer(placement, limit_s)
+        volume = None if observed.node else self._provisioning.get(placement)
+        # The timer keeps running after a failure, because the next retry may only time out.
+        if volume is not None and volume.stage is ProvisioningStage.FAILED:
+            return message
         if self._get_remaining_s(placement) > 0:
             return ""
         node = self._nodes.get(observed.node)
@@ -102,10 +110,24 @@ class UnhandledPodTimer:
             self._waits.pop(placement, None)
             self._republish(placement)
 
+    def set_provisioning(self, placement: str, status: ProvisioningStatus | None) -> None:
+        """Record the worst status of a delegate's claims, or None if no volume is outstanding."""
+        previous = self._provisioning.pop(placement, None)
+        if status is not None:
+            self._provisioning[placement] = status
+        if status != previous:
+            self._republish(placement)
+
+    def is_awaiting_volume(self, observed: DelegateObserved) -> bool:
+        """Return whether a delegate cannot get a node until a volume is provisioned."""
+        is_waiting = not (observed.node or observed.deleting or observed.phase.ended)
+        return is_waiting and observed.placement in self._provisioning
+
     def forget(self, placement: str) -> None:
         """Stop the timer of a placement's delegate."""
         self._waits.pop(placement, None)
         self._step_limits_s.pop(placement, None)
+        self._provisioning.pop(placement, None)
 
     def _find_limit(self, pod: Pod, placement: str) -> tuple[float, str]:
         """Return the time limit of a delegate's current stage, and the message for exceeding it."""
@@ -116,11 +138,14 @@ class UnhandledPodTimer:
         first_s = PULL_WAIT_S if is_accepted else CREATION_WAIT_S
         step_s = self._step_limits_s.setdefault(placement, first_s)
         if node and (is_accepted or step_s != first_s):
-            # Each attempt gets twice as much time, so that a slow step eventually completes.
-            doublings = min(split_placement_id(placement)[1] - 1, _MAX_DOUBLINGS)
-            return step_s * 2**doublings, f"node {node} makes no progress with its containers"
+            message = f"node {node} makes no progress with its containers"
+            return _scale_limit_s(step_s, placement), message
         if node:
             return KUBELET_WAIT_S, f"the kubelet of node {node} has not reported any status for it"
+        if volume := self._provisioning.get(placement):
+            if volume.stage is ProvisioningStage.UNHANDLED:
+                return REPORT_AFTER_S, volume.problem
+            return _scale_limit_s(PROVISIONING_WAIT_S, placement), volume.problem
         if status.nominated_node_name:
             return (
                 PREEMPTION_WAIT_S if is_unschedulable(pod) else BINDING_WAIT_S,
@@ -145,3 +170,8 @@ class UnhandledPodTimer:
             return min(max(remaining_s, 0.001), KUBELET_WAIT_S)
         self._republish(placement)
         return None
+
+
+def _scale_limit_s(limit_s: float, placement: str) -> float:
+    """Double a time limit for each earlier attempt, so that a slow step eventually completes."""
+    return math.ldexp(limit_s, min(split_placement_id(placement)[1] - 1, _MAX_DOUBLINGS))

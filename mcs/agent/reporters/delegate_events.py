@@ -14,6 +14,7 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.agent.peers.probe_outputs import PROBE_OUTPUTS_TOPIC, ProbeOutputResponder
+from mcs.agent.reporters.provisioning import ProvisioningWatcher
 from mcs.events.observations import DelegateReported, KubernetesEvent
 from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import EVENTS, CoreEvent, EventSource, ObjectReference, Pod
@@ -77,6 +78,7 @@ class DelegateEventReporter:
         self._sealed = context.sealed
         self._outputs = ProbeOutputResponder()
         self._delegates = context.observer.delegates
+        self._provisioning = ProvisioningWatcher(context)
         self._waiting: deque[tuple[CoreEvent, DelegateOwner | None]] = deque(
             maxlen=MAX_BUFFERED_EVENTS
         )
@@ -97,6 +99,7 @@ class DelegateEventReporter:
         """Watch Events and publish them in batches until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._reflector.run())
+            tasks.create_task(self._provisioning.run())
             tasks.create_task(
                 self._sealed.answer(PROBE_OUTPUTS_TOPIC, self._outputs.handle_request)
             )
