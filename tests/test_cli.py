@@ -153,7 +153,7 @@ def test_each_kind_of_error_has_its_exit_code(error, code):
             "--demo-dir and --log cannot be combined",
         ),
         (["release", "c1//step-3"], 2, "CLUSTER/NAMESPACE/NAME"),
-        (["cluster", "remove", "c1", "--demo-dir", "/nonexistent"], 2, "--confirm-dead"),
+        (["cluster", "remove", "c1", "--nats-dir", "/nonexistent"], 2, "--confirm-dead"),
         (["install", "c1", "--share-storage"], 2, "--share-storage needs a namespace"),
         (["agent"], 2, "--cluster"),
         (["agent", "--cluster", "C_1"], 2, "lower-case"),
