@@ -36,7 +36,7 @@ def test_every_invariant_is_listed_with_tests_that_exist():
     found = invariants()
     text = sections(ARCHITECTURE, level=2)["Invariants"]
 
-    assert list(found) == [f"I{number}" for number in range(1, 17)]
+    assert list(found) == [f"I{number}" for number in range(1, 18)]
     assert list(found) == re.findall(r"^- \*\*(I\d+)\*\* ", text, re.MULTILINE)
     assert [test for tests in found.values() for test in tests if test not in written] == []
     assert all(found.values())

@@ -11,7 +11,14 @@ from mcs.commands.relay import relay
 from mcs.commands.scheduler import scheduler
 from mcs.events.decisions import DEFAULT_POLICY, Policy
 from mcs.install.checks.catalogue import ALL_CHECKS
-from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, TARGET_LABELS, Keys
+from mcs.names import (
+    NAMESPACE_ENABLED,
+    NAMESPACE_LABEL,
+    SOURCE_LABELS,
+    STORAGE_LABELS,
+    TARGET_LABELS,
+    Keys,
+)
 from mcs.networking.cilium_policies import NETWORK_PLUGIN_ANNOTATION
 from tests.docs.pages import ROOT, code, read_page, sections, table
 
@@ -90,6 +97,7 @@ def test_every_annotation_and_label_key_that_mcs_uses_is_documented():
         f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}",
         f"{SOURCE_LABELS}CLUSTER={NAMESPACE_ENABLED}",
         f"{TARGET_LABELS}CLUSTER",
+        f"{STORAGE_LABELS}CLUSTER={NAMESPACE_ENABLED}",
         "multicluster-scheduler/created-for",
         keys.key("nodepool"),
     } == known

@@ -28,6 +28,7 @@ from mcs.runtime.event_recorder import EventRecorder
 from mcs.runtime.informers.namespaces import NamespaceInformer
 from mcs.runtime.informers.objects import ReferencedObjectInformer
 from mcs.runtime.informers.pods import PodInformer
+from mcs.runtime.informers.storage import StorageInformer
 from mcs.settings import AgentSettings
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.event_log import MemoryBroker
@@ -181,6 +182,7 @@ class Member:
             "pods": self.pods,
             "namespaces": self.namespaces,
             "objects": ReferencedObjectInformer(self.cluster, self.clock),
+            "storage": StorageInformer(self.name, self.cluster, self.clock, KEYS),
             "cluster_status": self.cluster_status,
             "switch": OffSwitch("mcs-system", KEYS),
             "holds": HoldVerifier(self.cluster, self.log.clock, KEYS),
@@ -267,6 +269,9 @@ class Home:
     @property
     def digest(self):
         return compute_manifest_digest(self.text)
+
+    async def answer(self, _topic, _handler):
+        await asyncio.Event().wait()
 
     async def ask(self, _cluster, _topic, question):
         self.questions += 1

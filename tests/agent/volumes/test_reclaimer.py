@@ -1,0 +1,72 @@
+"""Data is deleted only after a user has deleted a claim whose policy is `Delete`."""
+
+import asyncio
+
+import pytest
+
+from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUMES
+from tests.agent.volumes.stored_claim import (
+    claim_stored_in_c2,
+    get_claim,
+    list_disks,
+    run_pod,
+)
+
+pytestmark = pytest.mark.virtual_time
+
+
+async def test_deleting_a_claim_deletes_its_data_once_the_target_responds():
+    async with claim_stored_in_c2() as world:
+        await world.kill("c2")
+        await world.c1.remove(VOLUME_CLAIMS, "data")
+        await asyncio.sleep(60)
+        assert [each["status"]["phase"] for each in world.c1.objects(VOLUMES)] == ["Released"]
+
+        world.start("c2")
+        await asyncio.sleep(60)
+        assert list_disks(world) == world.c1.objects(VOLUMES) == []
+
+
+async def test_a_retained_volume_can_be_bound_to_another_claim():
+    async with claim_stored_in_c2() as world:
+        name = get_claim(world)["spec"]["volumeName"]
+        await world.c1.patch(VOLUMES, name, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+        await world.c1.remove(VOLUME_CLAIMS, "data")
+        await asyncio.sleep(60)
+        await world.c1.patch(VOLUMES, name, {"spec": {"claimRef": None}})
+        await world.c1.create_claim("again", volumeName=name)
+        await run_pod(world, "second", claims=("again",))
+
+        assert list_disks(world) == [("c2", 2)]
+
+
+async def test_a_claim_cannot_use_or_delete_the_placeholder_of_another_claim():
+    async with claim_stored_in_c2() as world:
+        await world.c1.create_claim("other", volumeName=get_claim(world)["spec"]["volumeName"])
+        await world.c1.create_pod("second", ("other",), to="c2")
+        await asyncio.sleep(60)
+        await world.c1.remove(VOLUME_CLAIMS, "other")
+        await asyncio.sleep(60)
+
+        assert list_disks(world) == [("c2", 1)]
+
+
+async def test_a_missing_placeholder_deletes_no_data():
+    async with claim_stored_in_c2() as world:
+        name = get_claim(world)["spec"]["volumeName"]
+        await world.c1.patch(VOLUMES, name, {"metadata": {"finalizers": None}})
+        await world.c1.remove(VOLUMES, name)
+        await world.c1.remove(VOLUME_CLAIMS, "data")
+        await asyncio.sleep(60)
+
+        assert list_disks(world) == [("c2", 1)]
+
+
+async def test_a_recreated_claim_gets_its_own_volume():
+    async with claim_stored_in_c2() as world:
+        await world.c1.remove(VOLUME_CLAIMS, "data")
+        await world.c1.create_claim()
+        await run_pod(world, "second", "c3")
+        await asyncio.sleep(20)
+
+        assert list_disks(world) == [("c3", 1)]
