@@ -6,7 +6,7 @@ Three kinds of pods are created in c1: plain pods, local elected pods, and remot
 run in c2. The kinds alternate, so that a busy machine slows them all equally. There are enough
 nodes for every pod, so the bottleneck is the API rate limits of kube-scheduler and KWOK.
 
-Kubelets are simulated, except in the case `containers`, which uses a real kubelet.
+Kubelets are simulated, except in the cases `containers` and `volumes`, which use real kubelets.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ from tools.cluster.kubelet import NodeOptions, install
 from tools.demo.argo_example import ArgoExample
 from tools.federation import Federation
 
-CASES = ("webhook", "single", "burst", "containers", "argo")
+CASES = ("webhook", "single", "burst", "containers", "volumes", "argo")
 WORKFLOW_FILES = {"alone": "single-cluster-parallel", "elected": "multi-cluster-parallel"}
 
 
@@ -96,6 +96,42 @@ async def measure_single_pods(bench: KubernetesBenchmark) -> None:
     await trace.close()
 
 
+async def measure_new_claims(bench: KubernetesBenchmark) -> None:
+    """Measure the time from the creation of a claim and its pod until the pod is Running."""
+    await bench.federation.allow_volumes(NAMESPACE)
+    await asyncio.sleep(PAUSE_S)
+    client, claims = bench.clients["c1"], f"/api/v1/namespaces/{NAMESPACE}/persistentvolumeclaims"
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    latencies_s: dict[PodKind, list[float]] = {kind: [] for kind in TARGET_BY_KIND}
+    async with bench.watches() as watches:
+        # The first round pulls the images, and is not measured.
+        for number in range(-1, 3 if bench.short else 15):
+            for kind in TARGET_BY_KIND:
+                (name,) = bench.names(1)
+                pod = build_pod(name, kind)
+                pod["spec"]["volumes"] = [
+                    {"name": "data", "persistentVolumeClaim": {"claimName": name}}
+                ]
+                pod["spec"]["containers"][0]["volumeMounts"] = [
+                    {"name": "data", "mountPath": "/data"}
+                ]
+                requested = time.time()
+                await client.ask("POST", claims, {"metadata": {"name": name}, "spec": spec})
+                await client.ask("POST", PODS_PATH, pod)
+                await watches["c1"].until(partial(watches["c1"].runs, name))
+                if number >= 0:
+                    latencies_s[kind].append((watches["c1"].pods[name].running or 0) - requested)
+                # The claim stays, because the removal of its volume would slow down the next pod.
+                await bench.delete([name])
+                for watch in watches.values():
+                    await watch.until(watch.are_all_pods_deleted)
+    plain = percentile(latencies_s.pop("plain"), 50)
+    for kind, ours in latencies_s.items():
+        bench.report.add(
+            f"new claim: create to Running {kind}, p50", percentile(ours, 50), "s", plain
+        )
+
+
 def _report_latencies(report: Report, case: str, latencies_ms: dict[PodKind, list[float]]) -> None:
     """Report the latencies of elected pods, and how much they exceed those of plain pods."""
     plain = latencies_ms.pop("plain")
@@ -130,6 +166,10 @@ async def main() -> None:
         await _run_pod_cases(report, cases, short=options.short)
     if "containers" in cases:
         await _run_container_case(report, short=options.short)
+    if "volumes" in cases:
+        federation = Federation("c1", "c2", options=BARE, volumes=True)
+        async with _start_benchmark(federation, report, short=options.short) as bench:
+            await measure_new_claims(bench)
     if "argo" in cases:
         await measure_argo(report)
     report.show()
