@@ -10,12 +10,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, cast
 
+from mcs.admission.claim_election import ELECTED_BY_CLAIM
 from mcs.admission.hold_policy import build_cel_changes_only_hold_list, build_cel_is_held
 from mcs.admission.namespace_policies import CEL_IS_TEMPLATE_OBJECT
 from mcs.admission.not_elected import NOT_ELECTED
 from mcs.admission.policies import (
     NOT_OPTED_IN_SELECTOR,
     build_admission_policy,
+    build_cel_annotation_value,
+    build_cel_has_annotation,
     build_cel_is_elected,
     build_cel_is_gated,
     build_cel_label_value,
@@ -30,6 +33,7 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.serving_certificates import SERVING_USAGES, SIGNING_REQUESTS
 from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
 from mcs.kubernetes.pods.identity import MAX_TOKEN_LIFETIME_S
+from mcs.kubernetes.volumes.locations import NAME_PREFIX
 from mcs.names import (
     ALIAS_PORTS,
     EXEC_ROLE,
@@ -99,6 +103,7 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
             "bind pods only to virtual nodes, in namespaces that opted in",
         ),
         *_build_daemon_pod_policy(user),
+        *_build_adoption_policy(user, keys),
         *_build_delegate_change_policy(user, keys),
         *_build_restriction(
             "mcs-agent-evictions",
@@ -314,6 +319,7 @@ def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
     - make any change to a delegate
     - update a gated or local elected pod, except its containers and volumes
     - make the same updates to an elected pod without a node, which the webhook has missed
+    - elect a pod without a node that mounts a remote claim (see `_build_adoption_policy`)
     - delete proxies and pods on virtual nodes, and update their status
     """
 
@@ -324,8 +330,8 @@ def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
     placement_key = quote_cel(keys.placement_annotation)
     was_local = f"oldObject.metadata.?annotations[?{placement_key}].orValue('') != ''"
     was_missed = (
-        f"{build_cel_is_elected('oldObject.metadata', keys)} && !has(oldObject.spec.nodeName) && "
-        f"{_OPTED_IN}"
+        f"({build_cel_is_elected('oldObject.metadata', keys)} || {_cel_elects_by_claim(keys)}) && "
+        f"!has(oldObject.spec.nodeName) && {_OPTED_IN}"
     )
     was_held = build_cel_is_held("oldObject", keys)
     same_workload = " && ".join(
@@ -348,6 +354,40 @@ def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
         f"({is_plain_update} ? ({was_gated} || {was_local} || {was_held} || ({was_missed})) && "
         f"{same_workload} : ({is_managed}))"
     )
+
+
+def _cel_elects_by_claim(keys: Keys) -> str:
+    """Return CEL that matches an update that elects a pod because of a claim that it mounts."""
+    return (
+        f"!{build_cel_has_annotation('oldObject', keys.elect_annotation)} && "
+        f"{build_cel_label_value('object', keys.volume_cluster_label)} != '' && "
+        "oldObject.spec.?volumes.orValue([]).exists(v, has(v.persistentVolumeClaim) && "
+        f"{build_cel_annotation_value('object', keys.elect_annotation)} == "
+        f"{quote_cel(ELECTED_BY_CLAIM)} + v.persistentVolumeClaim.claimName)"
+    )
+
+
+def _build_adoption_policy(user: str, keys: Keys) -> list[Json]:
+    """Build the policy that lets the agent elect a pod only for a claim with a placeholder.
+
+    The API server evaluates the policy once for each claim in the namespace. The policy therefore
+    selects only the pods with a label, which `mcs-agent-pods` requires for such an election.
+    """
+    restriction, binding = _build_restriction(
+        "mcs-agent-adoptions",
+        user,
+        [build_resource_rule(["UPDATE"], ["pods"])],
+        f"{build_cel_has_annotation('oldObject', keys.elect_annotation)} || "
+        f"{build_cel_annotation_value('object', keys.elect_annotation)} != "
+        f"{quote_cel(ELECTED_BY_CLAIM)} + params.metadata.name || "
+        f"params.spec.?volumeName.orValue('').startsWith({quote_cel(NAME_PREFIX)})",
+        "elect an existing pod only if it mounts a claim whose data is in another cluster",
+        objects={"matchExpressions": [{"key": keys.volume_cluster_label, "operator": "Exists"}]},
+    )
+    claims = {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
+    cast(Json, restriction["spec"])["paramKind"] = claims
+    cast(Json, binding["spec"])["paramRef"] = {"selector": {}, "parameterNotFoundAction": "Allow"}
+    return [restriction, binding]
 
 
 def _build_role_binding_policy(namespace: str, user: str) -> list[Json]:

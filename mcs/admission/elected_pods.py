@@ -13,6 +13,7 @@ from typing import Final, cast
 
 import msgspec
 
+from mcs.admission.claim_election import ELECTED_BY_CLAIM
 from mcs.admission.hints import list_hints
 from mcs.admission.implied_election import IMPLIED_VALUES
 from mcs.admission.not_elected import explain_personal_scc, has_elect_annotation
@@ -295,8 +296,9 @@ def _select_annotations_to_keep(
             keys.placement_annotation, str(old_annotations[keys.placement_annotation])
         )
     elect = old_annotations.get(keys.elect_annotation)
+    is_implied = elect in IMPLIED_VALUES or str(elect).startswith(ELECTED_BY_CLAIM)
     # The user's manifest lacks this annotation, so `kubectl replace` would remove it.
-    if elect in IMPLIED_VALUES and keys.elect_annotation not in annotations:
+    if is_implied and keys.elect_annotation not in annotations:
         trusted[keys.elect_annotation] = str(elect)
     return trusted
 

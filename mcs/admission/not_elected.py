@@ -58,26 +58,39 @@ def explain_personal_scc(annotations: Mapping[str, str], *, has_owner: bool) -> 
 
 
 def can_be_adopted(pod: Pod, namespace: Namespace | None, keys: Keys) -> bool:
-    """Return whether mcs may still place an elected pod that the webhook did not make a proxy.
+    """Return whether mcs may still place an elected pod that the webhook did not make a proxy."""
+    return (
+        not (pod.metadata.deletion_timestamp or get_phase(pod).ended)
+        and has_elect_annotation(pod.metadata.annotations or {}, keys)
+        and not explain_adoption_obstacle(pod, namespace, keys)
+    )
+
+
+def explain_adoption_obstacle(pod: Pod, namespace: Namespace | None, keys: Keys) -> str:
+    """Return why an existing ordinary pod cannot become a proxy and the remedy, or "" if it can.
 
     A member of a pod group is not adopted, because the other members may already run as ordinary
     pods, which mcs would not count. A former proxy is not adopted either. The scheduler has
     forgotten its attempts, and would use its placement IDs again.
     """
-    annotations = pod.metadata.annotations or {}
+    annotations, elect = pod.metadata.annotations or {}, keys.elect_annotation
     labels = (namespace.metadata.labels if namespace else None) or {}
-    is_pending = not (pod.spec.node_name or pod.metadata.deletion_timestamp or get_phase(pod).ended)
-    return (
-        is_pending
-        and has_elect_annotation(annotations, keys)
-        and labels.get(NAMESPACE_LABEL) == NAMESPACE_ENABLED
-        and annotations.get(keys.force_local_annotation) != "true"
-        and not is_former_proxy(pod, keys)
-        and keys.group_size_annotation not in annotations
-        and pod.spec.scheduler_name != SCHEDULER_NAME
-        and not is_daemon_set_pod(pod)
-        and not explain_personal_scc(annotations, has_owner=bool(pod.metadata.owner_references))
-    )
+    recreate = f'Create the pod again with the annotation {elect}: ""'
+    if is_daemon_set_pod(pod):
+        return "a DaemonSet pod must run on its node. Use a Deployment or a Job instead"
+    if pod.spec.node_name:
+        return f"it is bound to node {pod.spec.node_name}. Create it again without spec.nodeName"
+    if labels.get(NAMESPACE_LABEL) != NAMESPACE_ENABLED:
+        return f"its namespace is not enabled. Add the label {NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
+    if elect in annotations and not has_elect_annotation(annotations, keys):
+        return f"its annotation {elect} is {annotations[elect]!r}. Remove that annotation"
+    if annotations.get(keys.force_local_annotation) == "true" or is_former_proxy(pod, keys):
+        return f"it was released from mcs. {recreate}"
+    if keys.group_size_annotation in annotations:
+        return f"it belongs to a pod group that mcs does not place. {recreate}"
+    if pod.spec.scheduler_name == SCHEDULER_NAME:
+        return f"it names the scheduler {SCHEDULER_NAME} without being elected. {recreate}"
+    return explain_personal_scc(annotations, has_owner=bool(pod.metadata.owner_references))
 
 
 def explain_not_elected(pod: Pod, namespace: Namespace | None, keys: Keys) -> str:

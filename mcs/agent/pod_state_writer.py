@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from mcs.errors import Conflict, Forbidden, Invalid
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pod_state import PodState, get_pod_state
 from mcs.kubernetes.pods.optional_metadata import MetadataKey
@@ -29,10 +29,16 @@ class PodStateWriter:
         self._cluster = cluster
         self._keys = keys
 
-    async def wait_locally(self, pod: Pod) -> None:
-        """Let the source bind a pod while mcs keeps searching. The pod must have no delegate."""
+    async def wait_locally(self, pod: Pod, marks: Json | None = None) -> None:
+        """Let the source bind a pod while mcs keeps searching. The pod must have no delegate.
+
+        `marks` can contain additional `labels` and `annotations` for the pod.
+        """
         self._check(pod, PodAction.WAIT_LOCALLY)
-        await patch_pod(self._cluster, pod, self.build_wait_locally_patch(pod))
+        patch, marks = self.build_wait_locally_patch(pod), marks or {}
+        metadata = get_dict(patch, "metadata")
+        merged = {field: get_dict(metadata, field) | get_dict(marks, field) for field in marks}
+        await patch_pod(self._cluster, pod, {**patch, "metadata": {**metadata, **merged}})
 
     def build_wait_locally_patch(self, pod: Pod) -> Json:
         """Return the patch that `wait_locally` sends, which an administrator can also apply."""

@@ -52,6 +52,7 @@ _STARTED: Final = "The delegate has started, or its cluster is lost."
 _NO_CLUSTER: Final = "No cluster takes the pod, or no scheduler is active."
 
 TRANSITIONS: Final = (
+    # This includes a pod that mounts a remote claim, which no node of the source can run.
     Transition({ORDINARY}, PodAction.WAIT_LOCALLY, WAITING, "A missed pod has found no node."),
     Transition({GATED}, PodAction.RUN_LOCALLY, PLACED_LOCALLY, _PLACED_HERE),
     Transition({GATED}, PodAction.PREPARE_BINDING, DELEGATING, _STARTED),

@@ -13,6 +13,7 @@ from mcs.admission.not_elected import can_be_adopted
 from mcs.agent.context import AgentContext
 from mcs.agent.pod_state_writer import PodStateWriter
 from mcs.errors import Conflict, Forbidden, NotFound
+from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.ownership import PodRole, classify_pod
 from mcs.runtime.pod_writes import get_pod_key
@@ -29,7 +30,7 @@ _logger = logging.getLogger(__name__)
 
 
 class PodAdopter:
-    """A client that turns missed pods into proxies."""
+    """A client that turns ordinary pods into proxies."""
 
     def __init__(self, context: AgentContext) -> None:
         self._context = context
@@ -59,15 +60,31 @@ class PodAdopter:
                 return None
             if not self.may_adopt(pod):
                 return pod
-            if not context.cluster_status.supports_ungated_pods:
-                return UPGRADE_RETRY_S
-            await PodStateWriter(context.cluster, context.keys).wait_locally(pod)
+            return await self.make_proxy(pod, {})
+        except NotFound:
+            return None
+        except Forbidden as error:
+            _logger.warning("cannot adopt pod %s: %s", get_pod_key(missed), error)
+            return missed
+
+    async def make_proxy(self, pod: Pod, marks: Json) -> float | None:
+        """Turn this version of a pod into a proxy, and add the labels and annotations in `marks`.
+
+        Returns:
+            None if the pod was adopted or is gone, or else the seconds until the next try.
+
+        Raises:
+            ClusterError: The request failed or was refused.
+        """
+        context = self._context
+        if not context.cluster_status.supports_ungated_pods:
+            return UPGRADE_RETRY_S
+        try:
+            await PodStateWriter(context.cluster, context.keys).wait_locally(pod, marks)
         except NotFound:
             return None
         except Conflict:
             return RETRY_S
-        except Forbidden as error:
-            _logger.warning("cannot adopt pod %s: %s", get_pod_key(missed), error)
-            return missed
-        _logger.info("adopted pod %s, which the webhook has missed", get_pod_key(pod))
+        cause = "mounts a remote claim" if marks else "the webhook has missed"
+        _logger.info("adopted pod %s, which %s", get_pod_key(pod), cause)
         return None

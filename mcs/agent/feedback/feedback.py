@@ -19,6 +19,7 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.agent.feedback.blockers import ProxyBlockerWriter
+from mcs.agent.feedback.claim_followers import ClaimFollowerController
 from mcs.agent.feedback.deferrals import DeferralNotifier
 from mcs.agent.feedback.feature_events import record_feature_events
 from mcs.agent.feedback.pod_access import RemotePodAccess
@@ -132,6 +133,7 @@ class ProxyFeedbackController:
         self._recorder = context.recorder
         self._recorder.busy = lambda: len(self._queue) > 0
         self._recorder.obsolete = self._is_obsolete
+        self._followers = ClaimFollowerController(context)
         self._unelected = UnelectedPodReporter(context)
         self._results = TaskResultCollector(
             context,
@@ -197,6 +199,7 @@ class ProxyFeedbackController:
             tasks.create_task(self.services.run())
             tasks.create_task(self._access.run())
             tasks.create_task(self._unelected.run())
+            tasks.create_task(self._followers.run())
             tasks.create_task(self._messages.run())
             tasks.create_task(self._deferrals.run())
             tasks.create_task(receive_forecasts(self._requests, self._name, self._on_forecasts))

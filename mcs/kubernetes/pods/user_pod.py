@@ -123,6 +123,7 @@ def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
         metadata: Json = {"name": proxy.metadata.name, "namespace": proxy.metadata.namespace}
         labels = remove_platform_values(get_unmirrored_labels(proxy, keys), author_keys)
         labels.pop(keys.hold_label, None)
+        labels.pop(keys.volume_cluster_label, None)
         remove_cloud_admission_values(spec, labels)
         if labels:
             metadata["labels"] = labels

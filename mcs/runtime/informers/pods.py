@@ -31,6 +31,7 @@ from mcs.kubernetes.pods.constraints import extract_scheduling_constraints
 from mcs.names import ClusterName, Keys
 from mcs.ports import Clock, Cluster
 from mcs.quantities import Resources, interned
+from mcs.runtime.informers.claim_users import ClaimUserIndex
 from mcs.runtime.informers.isolation import skip_object_on_error
 from mcs.runtime.informers.reflector import Reflector
 from mcs.runtime.pod_writes import get_pod_key
@@ -111,6 +112,8 @@ class PodInformer:
         foreign: The foreign pods by uid.
         others: The resource usage of all remaining pods by uid.
         devices: The allocated DRA devices by pod uid, or None if devices are not counted.
+        claim_users: The Pending pods that mount claims and that mcs does not place.
+        on_claim_user: Called when such a pod is listed or modified. If None, none are cached.
         synced: Set after the first list.
         home: The name of this cluster.
     """
@@ -129,6 +132,10 @@ class PodInformer:
         self.foreign: dict[str, Pod] = {}
         self.others: dict[str, PodObserved] = {}
         self.devices: Mapping[str, Resources] | None = None
+        self.claim_users = ClaimUserIndex()
+        self.on_claim_user: Callable[[Pod], None] | None = None
+        # The UIDs of the `claim_users` that the running list request has returned.
+        self._listed_claim_users: set[str] = set()
         self.synced = asyncio.Event()
         self._keys = keys
         self.home = home
@@ -192,7 +199,10 @@ class PodInformer:
 
     def _transform_or_skip(self, pod: Pod) -> PodWithRole | PodObserved | None:
         with skip_object_on_error(PODS, pod.metadata):
-            return self.transform(pod)
+            entry = self.transform(pod)
+            if pod.metadata.uid in self.claim_users.pods:
+                self._listed_claim_users.add(pod.metadata.uid)
+            return entry
         return None
 
     def transform(self, pod: Pod) -> PodWithRole | PodObserved | None:
@@ -201,6 +211,7 @@ class PodInformer:
         if pod_owner is not None:
             return PodWithRole(PodRole.DELEGATE, pod_owner, pod)
         pod_role = classify_pod(pod, self._keys, virtual_nodes=self._virtual_nodes)
+        self._track_claim_user(pod, pod_role)
         if pod_role is PodRole.OTHER and is_meant_to_be_elected(pod, self._keys):
             for handler in self._unelected_handlers:
                 handler(pod)
@@ -212,9 +223,21 @@ class PodInformer:
             else PodWithRole(pod_role, pod_owner, pod)
         )
 
+    def _track_claim_user(self, pod: Pod, role: PodRole) -> None:
+        if self.on_claim_user is None:
+            return
+        is_waiting = pod.status.phase == "Pending" and not pod.metadata.deletion_timestamp
+        if not is_waiting or role not in {PodRole.OTHER, PodRole.FOREIGN}:
+            self.claim_users.discard(pod.metadata.uid)
+        elif self.claim_users.add(pod):
+            self.on_claim_user(pod)
+
     def replace(self, items: Sequence[Any]) -> None:
         """Replace the cache with the result of a list request, already converted by `transform`."""
         pods: list[PodWithRole | PodObserved] = [pod for pod in items if pod is not None]
+        for uid in self.claim_users.pods.keys() - self._listed_claim_users:
+            self.claim_users.discard(uid)
+        self._listed_claim_users.clear()
         listed = {_uid(pod) for pod in pods}
         for uid in [*self._by_uid, *self.others]:
             if uid not in listed:
@@ -251,6 +274,7 @@ class PodInformer:
                 )
                 pod = msgspec.structs.replace(pod, metadata=metadata)
             self.update(pod)
+        self.claim_users.discard(uid)
         self._remove(uid)
 
     def recompute_pod_roles(self) -> None:

@@ -12,8 +12,9 @@ from mcs.agent.reporters.delegate_events import (
 )
 from mcs.events.observations import DelegateObserved, DelegateReported
 from mcs.kubernetes.kinds import EVENTS
+from mcs.runtime.informers.storage import StorageInformer
 from tests.support.clocks import turns
-from tests.support.members import running
+from tests.support.members import KEYS, running
 from tests.support.observer_target import TO_C1, Target
 from tools.polling import eventually
 
@@ -24,6 +25,7 @@ class Reported(Target):
     def __init__(self):
         super().__init__()
         self.sealed = SimpleNamespace(answer=lambda *_: asyncio.Event().wait())
+        self.storage = StorageInformer("c2", self.cluster, self.clock, KEYS)
         self.events = DelegateEventReporter(self)
 
     @contextlib.asynccontextmanager
