@@ -7,13 +7,20 @@ from mcs.agent.volumes.guest_states import GuestStateController
 from mcs.agent.volumes.placeholders import PlaceholderController
 from mcs.agent.volumes.reclaimer import VolumeReclaimer
 from simulator.cluster_plan import ClusterPlan
-from simulator.plan import BreakStarts, DeletePod, Plan
+from simulator.plan import DeletePod, Plan
 from simulator.runner import run
-from simulator.volume_plan import CreateClaim, DeleteClaim, ExpandClaim, MountClaims
+from simulator.volume_plan import (
+    CreateClaim,
+    DeleteClaim,
+    DisruptStorage,
+    ExpandClaim,
+    MountClaims,
+    StorageTrouble,
+)
 from simulator.volumes import claim_users
 
 CLAIM = {"cluster": "c1", "name": "a"}
-NO_IMAGE = BreakStarts(at_s=1, cluster="c2", trouble="image", for_s=9)
+NO_DISK = DisruptStorage(at_s=1, cluster="c2", trouble=StorageTrouble.FAILING_PROVISIONER, for_s=0)
 
 
 @pytest.mark.parametrize(
@@ -31,7 +38,7 @@ NO_IMAGE = BreakStarts(at_s=1, cluster="c2", trouble="image", for_s=9)
         (
             GuestStateController,
             "_delete",
-            [NO_IMAGE, DeletePod(at_s=5, number=0)],
+            [NO_DISK, DeletePod(at_s=5, number=0)],
             "abandoned guest",
         ),
     ],
