@@ -29,7 +29,12 @@ from mcs.admission.policies import (
 from mcs.events.volumes import GuestState
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.volumes.kinds import VOLUMES
-from mcs.kubernetes.volumes.locations import NAME_PREFIX, PLACEHOLDER_DRIVER, SELECTED_NODE
+from mcs.kubernetes.volumes.locations import (
+    CLAIM_PROTECTION,
+    NAME_PREFIX,
+    PLACEHOLDER_DRIVER,
+    SELECTED_NODE,
+)
 from mcs.names import (
     ALL_SOURCES,
     NAMESPACE_ENABLED,
@@ -211,7 +216,14 @@ def _cel_allows_guest_update(keys: Keys) -> str:
         [
             "request.?subResource.orValue('') == ''",
             f"({new} == {old} || {advances})",
-            _cel_keeps_metadata([keys.guest_state_label], [keys.guest_users_annotation]),
+            _cel_keeps_metadata(
+                [keys.guest_state_label], [keys.guest_users_annotation], [CLAIM_PROTECTION]
+            ),
+            # Finished delegates must not keep a deleted guest claim.
+            (
+                "(has(dyn(oldObject).metadata.deletionTimestamp) || "
+                "object.metadata.?finalizers == oldObject.metadata.?finalizers)"
+            ),
             _cel_changes_only("spec", ["resources"]),
         ]
     )

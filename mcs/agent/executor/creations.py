@@ -402,6 +402,7 @@ class DelegateCreator:
             self.requests.mark_refused(placement.id)
         else:
             self.requests.mark_unanswered(placement.id)
+            self.guests.on_unanswered_create(placement)
         if rejection := rejections.reject_for_error(placement, error):
             return self._reject(placement, rejection)
         raise error

@@ -32,7 +32,7 @@ from mcs.kubernetes.volumes.guest_claims import (
 from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, PersistentVolumeClaim
 from mcs.kubernetes.volumes.locations import format_guest_name
 from mcs.kubernetes.volumes.source_claims import find_matching_volume
-from mcs.lifecycle.guest_claims import format_guest_user, has_left_no_data
+from mcs.lifecycle.guest_claims import format_guest_user
 from mcs.lifecycle.rejections import reject_for_error
 from mcs.projections.placement import Placement
 
@@ -65,9 +65,7 @@ class GuestClaimCreator:
     """The part of the executor that finds or creates guest claims in the background."""
 
     def __init__(self, context: AgentContext, limits: StorageLimitGuard, leader: str) -> None:
-        assert context.placements is not None, "only a target has guest claims"
         self._context, self._cluster, self._keys = context, context.cluster, context.keys
-        self._ledger = context.placements.ledger
         self._limits, self._leader = limits, leader
         self._preparations: dict[str, GuestPreparation] = {}
         self._queue = PerClusterQueue(self._reconcile, context.clock, "new guest claims")
@@ -181,12 +179,7 @@ class GuestClaimCreator:
         self._refuse_existing_volume(guest)
         is_open = get_guest_state(guest, self._keys) is GuestState.OPEN
         earlier = list_guest_users(guest, self._keys) if is_open else []
-        users = {
-            each
-            for each in earlier
-            if not has_left_no_data(each, self._ledger.placements, self._leader)
-        }
-        users.add(format_guest_user(placement, self._leader))
+        users = {*earlier, format_guest_user(placement, self._leader)}
         if len(users) > MAX_USERS:
             raise Conflict(f"{MAX_USERS} other pods are already waiting for its volume")
         patch = build_state_patch(guest, GuestState.OPEN, self._keys, sorted(users))

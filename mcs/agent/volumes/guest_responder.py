@@ -20,7 +20,8 @@ from mcs.agent.volumes.storage_limits import StorageLimitGuard
 from mcs.errors import Forbidden, Invalid
 from mcs.kubernetes.kinds import EVENTS
 from mcs.kubernetes.volumes.guest_claims import find_guest_source, get_guest_state
-from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, PersistentVolumeClaim
+from mcs.kubernetes.volumes.kinds import POD_VOLUMES, VOLUME_CLAIMS, PersistentVolumeClaim
+from mcs.kubernetes.volumes.locations import CLAIM_PROTECTION
 from mcs.kubernetes.volumes.sizes import format_size, get_requested_size, parse_storage
 from mcs.lifecycle.user_messages import MAX_MESSAGE
 
@@ -52,6 +53,8 @@ class GuestResponder:
             if not guest.metadata.deletion_timestamp:
                 await self._cluster.delete(VOLUME_CLAIMS, name, namespace=namespace, uid=uid)
                 _logger.info("deleted guest claim %s/%s for cluster %s", namespace, name, source)
+            else:
+                await self._end_protection(guest)
             return GuestStatus(state=state)
         volume = self._storage.get_volume(guest.spec.volume_name)
         return GuestStatus(
@@ -62,6 +65,25 @@ class GuestResponder:
             refusal=await self._resize(source, guest, request.size),
             events=await self._list_events(guest) if request.wants_events else (),
         )
+
+    async def _end_protection(self, guest: PersistentVolumeClaim) -> None:
+        """Let a deleted guest claim disappear if only finished pods still refer to it.
+
+        Argo Workflows does the same in the source. Otherwise, each finished workflow would keep its
+        disk for as long as its pods exist.
+        """
+        meta = guest.metadata
+        if CLAIM_PROTECTION not in (finalizers := meta.finalizers or ()):
+            return
+        active = await self._cluster.list(
+            POD_VOLUMES,
+            namespace=meta.namespace,
+            fields="status.phase!=Succeeded,status.phase!=Failed",
+        )
+        if not any(meta.name in each.list_claims() for each in active.items):
+            others = [each for each in finalizers if each != CLAIM_PROTECTION]
+            patch = {"metadata": {"resourceVersion": meta.resource_version, "finalizers": others}}
+            await self._cluster.patch(VOLUME_CLAIMS, meta.name, patch, namespace=meta.namespace)
 
     async def _resize(self, source: str, guest: PersistentVolumeClaim, size: int) -> str:
         """Request a size that exceeds the guest claim's capacity. Return any refusal, or ""."""

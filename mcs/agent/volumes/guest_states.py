@@ -44,12 +44,17 @@ class GuestStateController:
         self._queue = PerClusterQueue(self._reconcile, context.clock, "guest claims")
         # The names of the guest claims that wait for the next change of each placement.
         self._waiting: dict[str, set[str]] = {}
+        self._uncertain: set[tuple[str, str]] = set()
         context.storage.subscribe(self._on_claim)
         context.placements.subscribe(self._on_event)
 
     async def run(self) -> None:
         """Reconcile the guest claims until cancelled."""
         await self._queue.run()
+
+    def mark_uncertain(self, namespace: str, name: str) -> None:
+        """Record that a delegate may mount a guest claim without ever appearing in the log."""
+        self._uncertain.add((namespace, name))
 
     def _on_claim(self, namespace: str, name: str) -> None:
         claim = self._context.storage.get_claim(namespace, name)
@@ -67,14 +72,16 @@ class GuestStateController:
         namespace, name = key
         guest = self._context.storage.get_claim(namespace, name)
         if guest is None or (state := get_guest_state(guest, self._keys)) is GuestState.USED:
+            self._uncertain.discard(key)
             return None
         if state is GuestState.ABANDONED:
             await self._delete(guest)
             return None
         users, placements = list_guest_users(guest, self._keys), self._ledger.placements
         ids = [*map(get_user_placement_id, users)]
+        trusted = "" if key in self._uncertain else self._leader
         decided = decide_guest_state(
-            state, users, placements, leader=self._leader, has_volume=bool(guest.spec.volume_name)
+            state, users, placements, leader=trusted, has_volume=bool(guest.spec.volume_name)
         )
         if decided is state:
             for id in ids:

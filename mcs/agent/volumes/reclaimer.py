@@ -15,9 +15,9 @@ from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUMES, PersistentVolum
 from mcs.kubernetes.volumes.locations import find_placeholder_location
 from mcs.kubernetes.volumes.source_records import is_due_for_deletion
 
-# The interval at which the source checks whether a deleted guest claim is gone.
-POLL_S: Final = 2.0
-STILL_CLAIMED_POLL_S: Final = 60.0
+# The source checks at growing intervals in this range whether a deleted guest claim is gone.
+FIRST_POLL_S: Final = 1.0
+MAX_POLL_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
 
@@ -31,6 +31,7 @@ class VolumeReclaimer:
     def __init__(self, context: AgentContext) -> None:
         self._cluster, self._sealed = context.cluster, context.sealed
         self._queue = PerClusterQueue(self._reconcile, context.clock, "released volumes")
+        self._poll_s: dict[str, float] = {}
         context.storage.on_placeholder_changed = self._on_placeholder
 
     async def run(self) -> None:
@@ -44,6 +45,7 @@ class VolumeReclaimer:
             self._queue.add(location.cluster, placeholder.metadata.name)
 
     async def _reconcile(self, name: str) -> float | None:
+        delay_s = self._poll_s.pop(name, FIRST_POLL_S)
         # The cache could miss that a user has just changed the policy to `Retain`.
         placeholder = await fetch_if_exists(self._cluster, VOLUMES, name)
         if placeholder is None or not is_due_for_deletion(placeholder):
@@ -59,11 +61,12 @@ class VolumeReclaimer:
         if claim is not None and (
             claim.metadata.uid == reference.uid or claim.spec.volume_name == name
         ):
-            return STILL_CLAIMED_POLL_S
+            return MAX_POLL_S
         request = DeleteGuest(location.namespace, location.name, location.uid)
         status = await send_request(self._sealed, location.cluster, request, GuestStatus)
         if status.state is not None:
-            return POLL_S
+            self._poll_s[name] = min(2 * delay_s, MAX_POLL_S)
+            return delay_s
         with contextlib.suppress(NotFound):
             await self._cluster.delete(VOLUMES, name, uid=placeholder.metadata.uid)
             _logger.info("deleted volume %s and its data in cluster %s", name, location.cluster)

@@ -10,6 +10,7 @@ from mcs.agent.volumes.guest_responder import GuestResponder
 from mcs.agent.volumes.guest_states import GuestStateController
 from mcs.agent.volumes.messages import GUESTS_TOPIC
 from mcs.agent.volumes.storage_limits import StorageLimitGuard
+from mcs.projections.placement import Placement
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 
 
@@ -24,6 +25,11 @@ class GuestClaimControllers:
         self._responder = GuestResponder(context, limits)
         self._states = GuestStateController(context, leader)
         self._sealed = context.sealed
+
+    def on_unanswered_create(self, placement: Placement) -> None:
+        """Keep the volumes of a delegate that could run and disappear during a gap in the watch."""
+        for name in self.creator.prepare(placement).guests.values() if placement.claims else ():
+            self._states.mark_uncertain(placement.namespace, name)
 
     async def run(self, notify: Callable[[str], None]) -> None:
         """Run until cancelled, and pass each placement whose claims are prepared to `notify`."""

@@ -108,6 +108,22 @@ class StorageClass(Object, frozen=True, kw_only=True):
     allowed_topologies: tuple[TopologySelectorTerm, ...] = ()
 
 
+class _VolumesSpec(CamelCaseStruct, frozen=True, kw_only=True):
+    volumes: tuple[dict[str, Any], ...] = ()
+
+
+class PodWithVolumes(Object, frozen=True, kw_only=True):
+    """A pod of whose spec only the volumes are decoded."""
+
+    spec: _VolumesSpec = _VolumesSpec()
+
+    def list_claims(self) -> list[str]:
+        """Return the names of the claims that the pod mounts, except ephemeral claims."""
+        sources = (each.get("persistentVolumeClaim") for each in self.spec.volumes)
+        return [source["claimName"] for source in sources if source]
+
+
+POD_VOLUMES: Final = Kind(PodWithVolumes, "Pod", "pods")
 VOLUME_CLAIMS: Final = Kind(
     PersistentVolumeClaim, "PersistentVolumeClaim", "persistentvolumeclaims"
 )

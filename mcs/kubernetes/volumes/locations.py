@@ -18,6 +18,8 @@ NAME_PREFIX: Final = "mcs-"
 """The prefix of the names of placeholders and guest claims."""
 CLAIM_HOLD_POLICY: Final = "mcs-claim-hold"
 """The admission policy that keeps the source from provisioning a held claim."""
+CLAIM_PROTECTION: Final = "kubernetes.io/pvc-protection"
+"""The finalizer with which Kubernetes keeps a deleted claim while any pod mounts it."""
 SELECTED_NODE: Final = "volume.kubernetes.io/selected-node"
 PROVISIONING_ANNOTATIONS: Final = (
     SELECTED_NODE,

@@ -96,7 +96,7 @@ def _check_binding(
         return f"PersistentVolume {placeholder.metadata.name} is not bound to it"
     if location.namespace != claim.metadata.namespace:
         return "its volume can be used only in the namespace in which it was created"
-    return ""
+    return "it is being deleted" if claim.metadata.deletion_timestamp else ""
 
 
 def _find_chosen_class(claim: PersistentVolumeClaim) -> str:

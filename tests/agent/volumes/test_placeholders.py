@@ -87,3 +87,15 @@ async def test_a_deleted_guest_claim_gets_no_replacement():
 
         assert list_disks(world) == []
         assert "VolumeLost: " in read_events(world.c1)
+
+
+async def test_a_new_pod_waits_while_its_claim_is_being_deleted():
+    async with claim_stored_in_c2() as world:
+        await world.c1.create_pod("second", to="")
+        await asyncio.sleep(5)
+        await world.c1.delete(VOLUME_CLAIMS, "data", namespace="default")
+        await world.c1.create_pod("third", to="")
+        await asyncio.sleep(20)
+
+        assert list_disks(world) == [("c2", 2)]
+        assert "is being deleted" in read_events(world.c1, "third")

@@ -70,3 +70,18 @@ async def test_a_recreated_claim_gets_its_own_volume():
         await asyncio.sleep(20)
 
         assert list_disks(world) == [("c3", 1)]
+
+
+@pytest.mark.parametrize(("run_s", "left"), [(2, []), (1000, [("c2", 2)])])
+async def test_only_an_active_pod_keeps_the_data_of_a_claim_whose_protection_was_removed(
+    run_s, left
+):
+    async with claim_stored_in_c2() as world:
+        await world.c1.create_pod("second", to="", run_s=run_s)
+        await asyncio.sleep(20)
+        # Argo Workflows does this when a workflow ends, and keeps the workflow's pods.
+        await world.c1.delete(VOLUME_CLAIMS, "data", namespace="default")
+        await world.c1.patch_claim({"metadata": {"finalizers": None}})
+        await asyncio.sleep(60)
+
+        assert list_disks(world) == left

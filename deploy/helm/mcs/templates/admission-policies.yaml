@@ -206,8 +206,10 @@ spec:
       k in ['{{ .Values.domain }}/guest'] || dyn(object).?metadata.?labels[?k] == dyn(oldObject).?metadata.?labels[?k]))
       && [dyn(object).?metadata.?annotations, dyn(oldObject).?metadata.?annotations].all(m, m.orValue({}).all(k,
       k in ['{{ .Values.domain }}/mounted-by'] || dyn(object).?metadata.?annotations[?k] == dyn(oldObject).?metadata.?annotations[?k]))
-      && object.metadata.?finalizers.orValue([]) == oldObject.metadata.?finalizers.orValue([]) && dyn(object).metadata.?ownerReferences
-      == dyn(oldObject).metadata.?ownerReferences && [dyn(object).?spec, dyn(oldObject).?spec].all(m,
+      && object.metadata.?finalizers.orValue([]).filter(f, !(f in ['kubernetes.io/pvc-protection'])) ==
+      oldObject.metadata.?finalizers.orValue([]).filter(f, !(f in ['kubernetes.io/pvc-protection'])) &&
+      dyn(object).metadata.?ownerReferences == dyn(oldObject).metadata.?ownerReferences && (has(dyn(oldObject).metadata.deletionTimestamp)
+      || object.metadata.?finalizers == oldObject.metadata.?finalizers) && [dyn(object).?spec, dyn(oldObject).?spec].all(m,
       m.orValue({}).all(k, k in ['resources'] || dyn(object).?spec[?k] == dyn(oldObject).?spec[?k]))))
     message: the agent of mcs may only resize a guest claim and advance its state
     reason: Forbidden
