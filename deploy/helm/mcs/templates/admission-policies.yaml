@@ -1079,9 +1079,12 @@ spec:
       != '''' || (request.operation == ''UPDATE'' && request.?subResource.orValue('''') == '''' ? (oldObject.spec.?schedulingGates.orValue([]).exists(g,
       g.name == ''multicluster-scheduler/placement'') || oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement''].orValue('''')
       != '''' || oldObject.metadata.?labels[?''{{ .Values.domain }}/hold''].orValue('''').startsWith(oldObject.metadata.uid
-      + ''.'') || (has(oldObject.metadata.annotations) && ''{{ .Values.domain }}/elect'' in oldObject.metadata.annotations
+      + ''.'') || ((has(oldObject.metadata.annotations) && ''{{ .Values.domain }}/elect'' in oldObject.metadata.annotations
       && !(oldObject.metadata.annotations[''{{ .Values.domain }}/elect''].trim().lowerAscii() in [''0'',
-      ''false'', ''no'', ''off'']) && !has(oldObject.spec.nodeName) && namespaceObject.metadata.?labels[?''multicluster-scheduler''].orValue('''')
+      ''false'', ''no'', ''off'']) || !oldObject.metadata.?annotations[?''{{ .Values.domain }}/elect''].hasValue()
+      && object.metadata.?labels[?''{{ .Values.domain }}/volume-cluster''].orValue('''') != '''' && oldObject.spec.?volumes.orValue([]).exists(v,
+      has(v.persistentVolumeClaim) && object.metadata.?annotations[?''{{ .Values.domain }}/elect''].orValue('''')
+      == ''by-claim/'' + v.persistentVolumeClaim.claimName)) && !has(oldObject.spec.nodeName) && namespaceObject.metadata.?labels[?''multicluster-scheduler''].orValue('''')
       == ''enabled'')) && object.spec.?containers.orValue([]) == oldObject.spec.?containers.orValue([])
       && object.spec.?initContainers.orValue([]) == oldObject.spec.?initContainers.orValue([]) && object.spec.?volumes.orValue([])
       == oldObject.spec.?volumes.orValue([]) : (oldObject.spec.?schedulerName.orValue('''') == ''mcs''
@@ -1181,6 +1184,50 @@ spec:
       matchExpressions:
       - key: pod-template-generation
         operator: DoesNotExist
+    parameterNotFoundAction: Allow
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-agent-adoptions
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: '{{ .Values.domain }}/volume-cluster'
+        operator: Exists
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [pods]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: oldObject.metadata.?annotations[?'{{ .Values.domain }}/elect'].hasValue() || object.metadata.?annotations[?'{{ .Values.domain }}/elect'].orValue('')
+      != 'by-claim/' + params.metadata.name || params.spec.?volumeName.orValue('').startsWith('mcs-')
+    message: the agent of mcs may elect an existing pod only if it mounts a claim whose data is in another
+      cluster
+    reason: Forbidden
+  paramKind:
+    apiVersion: v1
+    kind: PersistentVolumeClaim
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-adoptions
+spec:
+  policyName: mcs-agent-adoptions
+  validationActions: [Deny]
+  paramRef:
+    selector: {}
     parameterNotFoundAction: Allow
 ---
 apiVersion: admissionregistration.k8s.io/v1
