@@ -116,7 +116,7 @@ class ClaimUsers:
         await self._wait_for(self._outcomes.list_leftovers)
 
     def _list_runnable_pods(self) -> list[str]:
-        runnable = filter(self._outcomes.could_run, self._unfinished)
+        runnable = self._outcomes.list_runnable(self._unfinished)
         return [f"pod {pod.cluster}/{pod.name}, which could run" for pod in runnable]
 
     async def _wait_for(self, list_missing: Callable[[], Iterable[str]]) -> None:

@@ -6,11 +6,13 @@
 - A guest claim or volume remains only for a Bound claim or for retained data.
 
 A claim whose guest claim an administrator has deleted may stay unusable until its user deletes it.
+A pod that can run nowhere else may keep a claim in a target whose provisioner fails. This blocks
+the other pods of the claim, as a selected node does in Kubernetes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -22,6 +24,7 @@ from mcs.testing.api_server import Json
 from mcs.testing.storage.objects import (
     get_annotation,
     get_capacity,
+    get_claim_names,
     get_request,
     is_reachable,
     is_terminating,
@@ -29,7 +32,7 @@ from mcs.testing.storage.objects import (
 from simulator.clusters import NAMESPACE
 from simulator.storage_cluster import ClusterWithStorage
 from simulator.volume_plan import MountClaims
-from simulator.volumes.datasets import Dataset, DatasetChecker
+from simulator.volumes.datasets import ORIGIN, Dataset, DatasetChecker
 
 
 class VolumeOutcomes:
@@ -50,7 +53,23 @@ class VolumeOutcomes:
             and guests == (dataset.cluster != cluster.name)
         ]
 
-    def could_run(self, pod: MountClaims) -> bool:
+    def list_runnable(self, pods: Sequence[MountClaims]) -> list[MountClaims]:
+        """List the pods that could run, among the given unfinished pods."""
+        waiting = {
+            (get_annotation(pod, ORIGIN).split()[0], name)
+            for cluster in self._clusters.values()
+            if cluster.storage.provisioner.failure
+            for pod in cluster.api.objects(PODS)
+            if self._keys.proxy_uid_label in pod["metadata"].get("labels", ())
+            for name in get_claim_names(pod)
+        }
+        runnable = [pod for pod in pods if self._could_run(pod)]
+        blocked = waiting & {
+            (pod.cluster, name) for pod in pods if pod not in runnable for name in pod.claims
+        }
+        return [p for p in runnable if blocked.isdisjoint((p.cluster, name) for name in p.claims)]
+
+    def _could_run(self, pod: MountClaims) -> bool:
         """Return whether some node has room for a pod, and has or can get all of its volumes."""
         source = self._clusters[pod.cluster]
         claims = [
