@@ -355,7 +355,7 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def claim_hold(self) -> str:
-        """The key of a held claim's finalizer, and of its label with the guest claim's UID."""
+        """The key of a held claim's finalizer and label. The label has the guest claim's UID."""
         return self.key("claim-hold")
 
     @property

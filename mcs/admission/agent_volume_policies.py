@@ -100,7 +100,7 @@ def build_agent_claims_policy(
         target: Whether the cluster is a target.
     """
     was_guest = _cel_is_guest("oldObject", keys)
-    # The API server reports only one denial, and the probe must be denied by `mcs-claim-hold`.
+    # The API server reports only one denial, so leave the hold's dry-run test to `mcs-claim-hold`.
     is_probe = f"request.dryRun && {build_cel_has_annotation('object', SELECTED_NODE)}"
     policy = build_admission_policy(
         AGENT_CLAIMS_POLICY,
@@ -165,7 +165,7 @@ def _cel_is_new_placeholder(keys: Keys) -> str:
         [
             f"object.spec.?csi.?driver.orValue('') == {quote_cel(PLACEHOLDER_DRIVER)}",
             "dyn(object.spec.csi).all(k, k in ['driver', 'volumeHandle'])",
-            # The length of a UUID is checked, because its last part would match the handle too.
+            # Require a whole UUID, because a suffix of the UID would match the handle too.
             "size(object.spec.?claimRef.?uid.orValue('')) == 36",
             f"object.metadata.name == {_PREFIX} + object.spec.claimRef.uid",
             f"size({handle}) == 4",
@@ -219,7 +219,7 @@ def _cel_allows_guest_update(keys: Keys) -> str:
             _cel_keeps_metadata(
                 [keys.guest_state_label], [keys.guest_users_annotation], [CLAIM_PROTECTION]
             ),
-            # Finished delegates must not keep a deleted guest claim.
+            # The agent may remove the finalizer, so that finished delegates cannot block deletion.
             (
                 "(has(dyn(oldObject).metadata.deletionTimestamp) || "
                 "object.metadata.?finalizers == oldObject.metadata.?finalizers)"
@@ -231,7 +231,7 @@ def _cel_allows_guest_update(keys: Keys) -> str:
 
 def _cel_allows_source_update(keys: Keys) -> str:
     """Return CEL that matches the updates that the agent of a source makes to a user's claim."""
-    # A retained placeholder can be bound to a later claim, so only the prefix is checked.
+    # Only the prefix of `volumeName` is checked, because a later claim can reuse a placeholder.
     writes_status = (
         f"oldObject.spec.?volumeName.orValue('').startsWith({_PREFIX}) && {_cel_keeps_metadata()}"
     )

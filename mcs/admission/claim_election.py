@@ -32,7 +32,7 @@ def build_claim_election_marks(pod: Pod, claim: str, cluster: str, keys: Keys) -
 def explain_cannot_follow(
     pod: Pod, spec: Json, namespace: Namespace | None, keys: Keys, labels: Mapping[str, str]
 ) -> str:
-    """Return why a pod cannot run in the cluster of its claim and the remedy, or "" if it can.
+    """Return why a pod cannot run in its claim's cluster and how to fix that, or "" if it can.
 
     `spec` is the pod's complete spec, and `labels` are the cluster labels of its source.
     """

@@ -96,7 +96,7 @@ def build_guest_claims_policy(agent_user: str, keys: Keys) -> list[Json]:
                 "mcs could treat this claim as empty and delete it",
                 unless=f"{state} == {quote_cel(GuestState.USED)}",
             ),
-            # Kubernetes copies the labels of an ephemeral volume's template, which a source writes.
+            # A source could otherwise set this label through the template of an ephemeral volume.
             build_refusing_validation(
                 f"a claim with an owner cannot be a guest claim. Remove the label {label} from the "
                 "claim or from its template",
@@ -128,8 +128,8 @@ def _cel_allows_marks(agent_user: str, keys: Keys) -> str:
 def _cel_gets_no_volume() -> str:
     """Return CEL that is true unless a request gives a held claim a local volume.
 
-    A value that was written while the policy was missing may stay. Otherwise, Kubernetes could not
-    even remove its finalizer from the claim.
+    An annotation or a `volumeName` that was set while the policy was missing may stay. Otherwise,
+    Kubernetes could not even remove its finalizer from the claim.
     """
     annotations = [
         f"(!{build_cel_has_annotation('object', key)} || "

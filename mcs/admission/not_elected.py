@@ -67,7 +67,7 @@ def can_be_adopted(pod: Pod, namespace: Namespace | None, keys: Keys) -> bool:
 
 
 def explain_adoption_obstacle(pod: Pod, namespace: Namespace | None, keys: Keys) -> str:
-    """Return why an existing ordinary pod cannot become a proxy and the remedy, or "" if it can.
+    """Return why an existing ordinary pod cannot become a proxy and how to fix that, or "".
 
     A member of a pod group is not adopted, because the other members may already run as ordinary
     pods, which mcs would not count. A former proxy is not adopted either. The scheduler has

@@ -56,6 +56,6 @@ def _describe_claim(claim: Object, cluster: str) -> Iterator[RemoteClaimName]:
 
 
 def _list_keys(claim: Object) -> list[Keys]:
-    """Return the keys of each domain that occurs in a claim's labels."""
+    """Return the `Keys` for each annotation domain that occurs in a claim's labels."""
     domains = {key.partition("/")[0] for key in claim.metadata.labels or {} if "/" in key}
     return [Keys(domain) for domain in sorted(domains)]

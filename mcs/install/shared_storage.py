@@ -86,7 +86,7 @@ async def plan_storage_grant(site: InstallationSite, clusters: Collection[str]) 
 async def grant_storage(
     site: InstallationSite, clusters: Collection[str], progress: InstallProgress
 ) -> None:
-    """Let the other `clusters` create volumes in a cluster, unless its administrator has decided.
+    """Let the other `clusters` create volumes in a cluster, but keep its administrator's settings.
 
     Raises:
         NotReady: The API server does not serve the TenancyPolicy in time.

@@ -1,4 +1,4 @@
-"""Conversion of the node affinity of pods and volumes into the form that events have."""
+"""Converts the node affinity of pods and volumes to the format of the event log."""
 
 from __future__ import annotations
 

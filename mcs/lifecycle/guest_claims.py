@@ -29,7 +29,7 @@ def get_user_placement_id(user: str) -> str:
 
 
 def has_left_no_data(user: str, placements: Mapping[str, Placement], leader: str) -> bool:
-    """Return whether the log proves that a user has ended without starting a container."""
+    """Return whether the log proves that a listed placement ended without starting a container."""
     placement = placements.get(get_user_placement_id(user))
     if placement is None or format_guest_user(placement, leader) != user:
         return False

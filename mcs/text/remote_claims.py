@@ -20,7 +20,7 @@ class RemoteClaimName(NamedTuple):
 
 
 def format_remote_claims(claims: Iterable[RemoteClaimName]) -> str:
-    """Format the first claims as indented lines, each of which begins with a line break."""
+    """Format up to `_MAX_LISTED` claims as indented lines, each preceded by a line break."""
     unique = sorted(set(claims))
     lines = [
         f"{each.namespace}/{each.name} of {each.source}, stored in {each.target}"

@@ -65,7 +65,7 @@ class _NamespaceProgress:
     """What this process knows about a namespace that mcs created. All times are monotonic.
 
     Attributes:
-        lock: Keeps the deletion of the namespace apart from its preparation for a delegate.
+        lock: Prevents the deletion of the namespace while it is being prepared for a delegate.
         ready_s: The time from which delegates may be created, or None if that is not known yet.
         empty_since_s: The time of the first check that found the namespace empty after its use.
         checked_s: The time of the last check for pods and claims.

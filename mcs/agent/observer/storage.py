@@ -30,7 +30,7 @@ from mcs.runtime.informers.namespaces import NamespaceInformer
 from mcs.runtime.informers.storage import StorageInformer
 from mcs.settings import SOURCE
 
-# A larger report loses its node affinity. kube-scheduler still enforces that affinity.
+# A report above this size omits the node affinity, which kube-scheduler still enforces.
 MAX_REPORT_BYTES: Final = 16 * 1024
 
 

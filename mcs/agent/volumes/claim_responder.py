@@ -118,7 +118,7 @@ class ClaimResponder:
         )
 
     async def _release(self, target: str, request: ReleaseClaim) -> bool:
-        """Make sure that a claim is not held for a guest claim, and never will be."""
+        """Remove a claim's hold for an abandoned guest claim, and keep that hold from returning."""
         claim = await fetch_if_exists(
             self._cluster, VOLUME_CLAIMS, request.claim, request.namespace
         )

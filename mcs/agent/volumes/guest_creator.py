@@ -189,7 +189,7 @@ class GuestClaimCreator:
 
     def _refuse_existing_volume(self, guest: PersistentVolumeClaim) -> None:
         """Raise `Forbidden` if Kubernetes could bind a guest claim to a volume of the target."""
-        # A volume whose reference has a UID was just provisioned, possibly for this guest claim.
+        # A volume with a `claimRef.uid` was just provisioned, possibly for this guest claim.
         existing = (
             each
             for each in self._context.storage.unbound.values()

@@ -24,7 +24,7 @@ from mcs.lifecycle.guest_claims import decide_guest_state, get_user_placement_id
 from mcs.ports import StoredMessage
 from mcs.projections.placement import Placement
 
-# The interval at which a delegate that the log does not know is checked.
+# The interval between checks of a delegate that has no placement in the event log.
 UNKNOWN_DELEGATE_POLL_S: Final = 5.0
 
 _logger = logging.getLogger(__name__)
@@ -42,7 +42,7 @@ class GuestStateController:
         self._ledger = context.placements.ledger
         self._leader = leader
         self._queue = PerClusterQueue(self._reconcile, context.clock, "guest claims")
-        # The names of the guest claims that wait for the next change of each placement.
+        # For each placement ID, the guest claims to reconcile when that placement changes.
         self._waiting: dict[str, set[str]] = {}
         self._uncertain: set[tuple[str, str]] = set()
         context.storage.subscribe(self._on_claim)
@@ -101,7 +101,7 @@ class GuestStateController:
 
     async def _delete(self, guest: PersistentVolumeClaim) -> None:
         meta, source = guest.metadata, find_guest_source(guest, self._keys)
-        # The hold goes first. Otherwise, the source could not distinguish this deletion from the
+        # Remove the hold first. Otherwise, the source would mistake this deletion for the
         # loss of its data, and would keep the hold forever.
         claim = get_source_claim_name(guest, self._keys)
         request = ReleaseClaim(meta.namespace, claim, meta.name, meta.uid)

@@ -134,7 +134,7 @@ class PlaceholderController:
                 if not meta.deletion_timestamp:
                     raise
                 status = GuestStatus()
-            # A deleted claim does not wait for a silent target. Its placeholder keeps the record.
+            # A deleted claim gets its placeholder even without a status, to record its location.
             cannot_wait = meta.deletion_timestamp is not None and status.state is None
             if status.state is not GuestState.USED and not cannot_wait:
                 return

@@ -14,7 +14,7 @@ T = TypeVar("T", bound=Object)
 async def fetch_if_exists(
     cluster: Cluster, kind: Kind[T], name: str | None, namespace: str = ""
 ) -> T | None:
-    """Read an object from the API server. The result is None if it is missing or has no name."""
+    """Read an object from the API server. Return None if it is missing or `name` is empty."""
     try:
         return await cluster.get(kind, name, namespace=namespace) if name else None
     except NotFound:

@@ -23,7 +23,7 @@ class StorageLimitGuard:
 
     @asynccontextmanager
     async def admit(self, source: str, storage_class: str, added: int) -> AsyncIterator[str]:
-        """Yield the class in which a source may request `added` more bytes.
+        """Check that a source may request `added` more bytes, and yield the StorageClass to use.
 
         Write the guest claim inside the block, so that the next check counts the new size.
 

@@ -194,7 +194,7 @@ def _format_name(kind: str, row: ListedRow) -> str:
     """Return the `TYPE/NAME` of a row for `--output name`."""
     if not isinstance(row, ClaimRow):
         return f"{kind}/{row.name}"
-    # A new claim can have the name of the claim that retained data came from. Print the guest
+    # A new claim can reuse the name of a deleted claim whose data is retained. Print the guest
     # claim's name, so that a pipe into `kubectl delete` cannot delete that new claim.
     return f"persistentvolumeclaim/{row.guest if row.is_unclaimed else row.name}"
 

@@ -163,7 +163,7 @@ def list_pod_dependencies(spec: Json) -> tuple[Dependency, ...]:
 
 
 def _selects_existing_data(template: Json) -> bool:
-    """Return whether an ephemeral volume uses data that no kind and name in `_CLAIM` identify."""
+    """Return whether an ephemeral volume selects existing data that `_CLAIM` cannot identify."""
     spec, annotations = (
         _get_nested(template, "spec"),
         _get_nested(template, "metadata", "annotations"),

@@ -113,7 +113,7 @@ class _VolumesSpec(CamelCaseStruct, frozen=True, kw_only=True):
 
 
 class PodWithVolumes(Object, frozen=True, kw_only=True):
-    """A pod of whose spec only the volumes are decoded."""
+    """A pod whose decoded spec contains only the volumes."""
 
     spec: _VolumesSpec = _VolumesSpec()
 

@@ -91,7 +91,7 @@ def _check_binding(
 ) -> str:
     """Return why a claim cannot use the placeholder that it names, or ""."""
     reference = placeholder.spec.claim_ref
-    # Any user can write a `volumeName`, so only the volume's reference proves ownership.
+    # Any user can write a `volumeName`, so only the volume's `claimRef` proves ownership.
     if reference is None or reference.uid != claim.metadata.uid:
         return f"PersistentVolume {placeholder.metadata.name} is not bound to it"
     if location.namespace != claim.metadata.namespace:

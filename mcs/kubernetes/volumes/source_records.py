@@ -31,7 +31,7 @@ def build_hold_patch(claim: PersistentVolumeClaim, target: str, guest_uid: str, 
 def build_release_patch(claim: PersistentVolumeClaim, guest_uid: str, keys: Keys) -> Json:
     """Build the patch that detaches a claim from a guest claim.
 
-    The annotation changes even a claim that is not held, so a delayed hold for that guest fails.
+    The patch annotates even a claim that is not held, so a late hold for that guest claim fails.
     """
     patch = _build_end_of_hold(claim, keys)
     patch["metadata"]["labels"][keys.volume_cluster_label] = None
@@ -99,7 +99,7 @@ def build_placeholder(
 def is_due_for_deletion(placeholder: PersistentVolume) -> bool:
     """Return whether a placeholder has the policy `Delete`, and its claim was deleted."""
     spec = placeholder.spec
-    # The phase lags behind when an administrator changes the reference to reuse the volume.
+    # The phase lags behind when an administrator changes the `claimRef` to reuse the volume.
     was_bound = spec.claim_ref is not None and bool(spec.claim_ref.uid)
     is_released = was_bound and placeholder.status.phase == "Released"
     return is_released and spec.persistent_volume_reclaim_policy == "Delete"

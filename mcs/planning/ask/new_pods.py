@@ -165,7 +165,7 @@ def _find_claims(
 
 
 def _would_be_adopted(pods: Iterable[ProxyObserved], claims: dict[ClaimKey, ReportedClaim]) -> bool:
-    """Return whether each pod mounts a held or remote claim, which elects even an ordinary pod."""
+    """Return whether mcs would elect the pods because each mounts a held or remote claim."""
     remote = {Dependency(kind=CLAIM, name=key.name) for key, each in claims.items() if each.cluster}
     return all(remote.intersection(pod.dependencies) for pod in pods)
 

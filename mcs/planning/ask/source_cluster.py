@@ -207,7 +207,7 @@ class SourceCluster:
 
     def _create_object(self, kind: Kind[Any], item: ManifestObject) -> None:
         metadata = {**item.metadata.data, "namespace": item.namespace if kind.namespaced else ""}
-        # Only `add_input_claims` needs more of a storage object than its metadata.
+        # The metadata of a claim or a class is enough here. `add_input_claims` reads the rest.
         data = {} if kind in (VOLUME_CLAIMS, VOLUME_CLASSES) else item.data
         try:
             encoded = msgspec.json.encode({**data, "metadata": metadata})

@@ -59,7 +59,7 @@ class RecordedClaimFilter:
             self._volumes.delete(key)
 
     def _take_over(self, key: ClaimKey) -> bool:
-        """Return whether the simulation locates a claim, and protect such a claim from resyncs."""
+        """Return whether the simulation places a claim. If so, protect the claim from resyncs."""
         if key in self._volumes.provisioned:
             return True
         claim = get_claim(self._state, key)

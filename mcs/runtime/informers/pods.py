@@ -134,7 +134,7 @@ class PodInformer:
         self.devices: Mapping[str, Resources] | None = None
         self.claim_users = ClaimUserIndex()
         self.on_claim_user: Callable[[Pod], None] | None = None
-        # The UIDs of the `claim_users` that the running list request has returned.
+        # The UIDs of the pods in `claim_users` that the current list request has returned so far.
         self._listed_claim_users: set[str] = set()
         self.synced = asyncio.Event()
         self._keys = keys

@@ -58,7 +58,7 @@ class StorageInformer:
         self.on_placeholder_changed: Callable[[PersistentVolume], None] = lambda _: None
         self._name, self._cluster, self._clock, self._keys = name, cluster, clock, keys
         self._callbacks: list[Callable[[str, str], None]] = []
-        # The namespace and name of each claim that is not Bound. Other objects affect their state.
+        # The namespace and name of each unbound claim, whose state also depends on other objects.
         self._pending: dict[tuple[str, str], None] = {}
         # The names of the claims that name a placeholder, by namespace.
         self._remote: dict[str, set[str]] = {}
