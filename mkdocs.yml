@@ -99,6 +99,7 @@ nav:
           - workloads/recipes/kuberay.md
           - workloads/recipes/spark.md
           - workloads/recipes/tekton.md
+          - workloads/recipes/copy-data.md
   - Administration:
       - administration/README.md
       - administration/clusters.md

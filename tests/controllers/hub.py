@@ -52,6 +52,12 @@ c.KubeSpawner.environment = {each["name"]: each["value"] for each in notebook["e
 c.KubeSpawner.environment |= {"JUPYTERHUB_SINGLEUSER_APP": "jupyter-server", "HOME": "/tmp"}
 c.KubeSpawner.volume_mounts = notebook["volumeMounts"]
 c.KubeSpawner.volumes = with_python({"containers": []}, sys.prefix)["volumes"]
+# Zero to JupyterHub gives each user a home volume in the same way.
+c.KubeSpawner.storage_pvc_ensure = True
+c.KubeSpawner.storage_capacity = "10Gi"
+c.KubeSpawner.volumes += [{"name": "home", "persistentVolumeClaim": {"claimName": "{pvc_name}"}}]
+c.KubeSpawner.volume_mounts += [{"name": "home", "mountPath": "/home/jovyan"}]
+c.KubeSpawner.notebook_dir = "/home/jovyan"
 c.KubeSpawner.poll_interval = 1
 # The timeouts are long because other tests share the CPU.
 c.KubeSpawner.start_timeout = c.KubeSpawner.http_timeout = 300

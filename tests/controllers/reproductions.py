@@ -6,7 +6,8 @@ manifests and source. The programs are shell scripts that use `reproduction_tool
 unless every call gives the expected result. See docs/workloads/compatibility.md.
 """
 
-from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, TARGET_LABELS, Keys
+from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, STORAGE_LABELS, TARGET_LABELS, Keys
+from tests.containers.volumes import build_claim
 
 IMAGE = "tool"
 TARGET = "target"
@@ -23,11 +24,12 @@ def build_object(kind, name, api="v1", **fields):
     return {"apiVersion": api, "kind": kind, "metadata": {"name": name}, **fields}
 
 
-def in_namespace(name, *objects, consent=None, elect=None):
-    """Return a namespace with the given consent and `elect` label, followed by its objects."""
+def in_namespace(name, *objects, consent=None, elect=None, volumes=False):
+    """Return a namespace with the given consents and `elect` label, followed by its objects."""
     labels = {NAMESPACE_LABEL: NAMESPACE_ENABLED}
     labels |= {TARGET_LABELS + TARGET: consent} if consent else {}
     labels |= {Keys().elect_annotation: elect} if elect else {}
+    labels |= {STORAGE_LABELS + TARGET: "enabled"} if volumes else {}
     namespace = build_object("Namespace", name)
     namespace["metadata"]["labels"] = labels
     return [
@@ -433,6 +435,49 @@ def build_vllm_production_stack():
         build_service("engine-service", 80, 8000, app="engine"),
         build_deployment("engine", engine, annotations=ELECTED, replicas=2),
         build_job("router", router, annotations=None, serviceAccountName="router"),
+    )
+
+
+@workload
+def build_vllm_guide():
+    """The server downloads its model to a new claim, where a later pod finds it."""
+    model = "/root/.cache/huggingface/model"
+    mounts = [{"name": "cache", "mountPath": "/root/.cache/huggingface"}]
+    volumes = [{"name": "cache", "persistentVolumeClaim": {"claimName": "vllm-models"}}]
+    server = build_listener(f"echo $HF_TOKEN >{model}; tool serve 8000 'cat {model}'", 8000)
+    server["env"] = [build_secret_variable("HF_TOKEN", "hf-token-secret", "token")]
+    server["volumeMounts"] = mounts
+    client = build_container("tool expect http://vllm-server:8000/v1/models llama")
+    return in_namespace(
+        "vllm-guide",
+        build_claim("vllm-models", volumeMode="Filesystem"),
+        build_object("Secret", "hf-token-secret", stringData={"token": "llama"}),
+        build_deployment("vllm-server", server, annotations=ELECTED, volumes=volumes),
+        build_service("vllm-server", 8000),
+        build_job("client", client, annotations=None),
+        build_job(
+            "later", build_container(f"grep llama {model}", volumeMounts=mounts), volumes=volumes
+        ),
+        volumes=True,
+    )
+
+
+@workload
+def build_torchtune():
+    """Two initializers fill a new claim at the same time, and the trainer then reads both files."""
+
+    def build_step(name, script):
+        container = build_container(
+            script, volumeMounts=[{"name": "data", "mountPath": "/workspace"}]
+        )
+        volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "initializer"}}]
+        return build_job(name, container, volumes=volumes)
+
+    initializers = build_step("initializers", "touch /workspace/$JOB_COMPLETION_INDEX")
+    initializers["spec"] |= {"completionMode": "Indexed", "completions": 2, "parallelism": 2}
+    trainer = build_step("node", "cat /workspace/0 /workspace/1")
+    return in_namespace(
+        "torchtune", build_claim("initializer"), initializers, trainer, volumes=True
     )
 
 

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import subprocess
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
@@ -11,17 +12,23 @@ import urllib3
 
 from tests.containers.recipes import allow_exec, get_recipe_page
 from tests.containers.runs import LIMIT_S
+from tests.containers.volumes import CLAIMS, list_disks
 from tests.control_planes.pods import path
 from tests.docs.pages import blocks
+from tools.cluster.local_path import start_local_path_provisioner
 from tools.installation.python_tools import locate_python
 from tools.process.free_ports import reserve_port
 from tools.process.processes import Process
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "jupyterhub")]
+pytestmark = [
+    pytest.mark.kubernetes,
+    pytest.mark.needs("containerd", "coredns", "local-path-provisioner", "jupyterhub"),
+]
 
 PROJECT = Path(__file__).parents[2]
 PODS = path("default")
 SLICE = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/jupyter-ann-mcs-gateway"
+NOTES = "/user/ann/api/contents/notes.txt"
 TOKEN = "a-token-of-the-test"
 
 
@@ -83,10 +90,12 @@ class Hub:
 
 async def forward(plane, reader, writer):
     """Forward a connection to the server's Service, since the hub is outside the cluster."""
-    found = await plane.api.wait(SLICE, lambda _: True)
-    [address], [port] = found["endpoints"][0]["addresses"], found["ports"]
-    there = await asyncio.open_connection(address, port["port"])
-    await asyncio.gather(copy(reader, there[1]), copy(there[0], writer))
+    with closing(writer):
+        found = await plane.api.wait(SLICE, lambda _: True)
+        [address], [port] = found["endpoints"][0]["addresses"], found["ports"]
+        there = await asyncio.open_connection(address, port["port"])
+        with closing(there[1]):
+            await asyncio.gather(copy(reader, there[1]), copy(there[0], writer))
 
 
 async def copy(reader, writer):
@@ -95,18 +104,20 @@ async def copy(reader, writer):
     writer.close()
 
 
-async def opened(plane, page):
+async def opened(plane, page, *options):
     """Return the response that a node gets from the address of the server's Service."""
     spec = (await plane.api.get("/api/v1/namespaces/default/services/jupyter-ann"))["spec"]
     url = f"http://{spec['clusterIP']}:{spec['ports'][0]['port']}{page}"
     curl = ["curl", "-sSf", "--retry", "5", "--retry-all-errors", "--max-time", "30", url]
-    command = [*plane.machine.enter_network, *curl, "-H", f"Authorization: token {TOKEN}"]
+    command = [*plane.machine.enter_network, *curl, *options, "-H", f"Authorization: token {TOKEN}"]
     return json.loads(await asyncio.to_thread(subprocess.check_output, command))
 
 
-async def test_a_remote_notebook_server_is_reachable_through_its_service(containers, tmp_path):
+async def test_a_remote_notebook_server_is_reachable_and_keeps_its_files(containers, tmp_path):
     source, target = containers.planes["source"], containers.planes["target"]
     await allow_exec(target)
+    await asyncio.gather(*map(start_local_path_provisioner, (source, target)))
+    await containers.allow_volumes("default")
     hub = Hub(source, tmp_path)
     service = await asyncio.start_server(partial(forward, source), "127.0.0.1", hub.notebook_port)
     try:
@@ -116,6 +127,8 @@ async def test_a_remote_notebook_server_is_reachable_through_its_service(contain
         await containers.wait("a notebook server", partial(hub.shows, True), LIMIT_S)
         [pod] = await source.api.items(PODS)
         assert (await opened(source, "/user/ann/api/status"))["kernels"] == 0
+        notes = {"type": "file", "format": "text", "content": "my results"}
+        await opened(source, NOTES, "-X", "PUT", "--data", json.dumps(notes))
 
         hub.process.kill()
         await hub.process.start()
@@ -127,6 +140,12 @@ async def test_a_remote_notebook_server_is_reachable_through_its_service(contain
         await containers.wait("no notebook server", hub.shows, LIMIT_S)
         for plane in (source, target):
             assert await plane.api.items(PODS) == []
+
+        assert hub.ask("POST", "/hub/api/users/ann/server")[0] in (201, 202)
+        await containers.wait("a notebook server", partial(hub.shows, True), LIMIT_S)
+        assert (await opened(source, NOTES))["content"] == "my results"
+        [claim] = await source.api.items(CLAIMS)
+        assert [cluster for cluster, _ in list_disks(containers, claim)] == ["target"]
     finally:
         service.close()
         hub.close()

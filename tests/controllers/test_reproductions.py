@@ -20,7 +20,7 @@ from tools.federation import Federation
 pytestmark = [
     pytest.mark.kubernetes,
     pytest.mark.soak,
-    pytest.mark.needs("containerd", "coredns", "curl"),
+    pytest.mark.needs("containerd", "coredns", "curl", "local-path-provisioner"),
 ]
 
 LIMIT_S = 150
@@ -37,11 +37,15 @@ def federation(tmp_path_factory):
     tool = build_entry("bin/tool", Path(__file__).with_name("reproduction_tool.sh").read_bytes())
     layer.write_bytes(build_layer([tool, *list_host_program_entries(["curl"], "usr/bin")]))
     node = NodeOptions(programs={IMAGE: layer})
-    made = Federation("source", TARGET, roles={"source": "--source"}, node=node, relays=True)
+    made = Federation(
+        "source", TARGET, roles={"source": "--source"}, node=node, relays=True, volumes=True
+    )
     names = [name for build in WORKLOADS.values() for name in list_namespaces(build())]
     patterns = {"flytesnacks-*" if "flytesnacks" in name else name for name in names} - {"default"}
 
-    rules = {"source": {"namespaces": {"patterns": sorted(patterns)}}}
+    rules = {
+        "source": {"namespaces": {"patterns": sorted(patterns)}, "storage": {"classes": ["*"]}}
+    }
     policy = build_object(
         "TenancyPolicy", "default", f"{Keys().domain}/v1", spec={"sources": rules}
     )

@@ -39,7 +39,7 @@ async def ended(plane, name):
 
 async def test_the_tekton_recipe_passes_data_from_one_task_to_the_next(federation):
     source = federation.planes["source"]
-    await source.apply(recipe("tekton"))
+    await source.apply(recipe("tekton")[0])
 
     end = await ended(source, "build")
 

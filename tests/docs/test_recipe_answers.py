@@ -3,11 +3,13 @@
 import pytest
 
 from mcs.errors import BadManifest
+from mcs.events.volumes import ClaimState
 from mcs.planning.ask.results import DryRunAnswer
 from mcs.planning.workloads.manifest_reader import ManifestReader
 from tests.docs.pages import DOCS, ROOT, blocks
 from tests.planning.ask.manifests import ELECT, federation, nodes, submit
 from tests.planning.workloads.workflow_manifests import GPU, build_workflow
+from tests.support.volume_reports import claim, consent, offer, profile
 
 MANIFESTS = {
     **{
@@ -21,10 +23,13 @@ MANIFESTS = {
 PODS_BY_STAGE = {
     "airflow.md:yaml:0": [1],
     "argo.md:yaml:0": [1, 1],
+    "copy-data.md:yaml:0": [2],
     "dask.md:yaml:0": [4],
     "jobset.md:yaml:0": [4],
     "kuberay.md:yaml:0": [4],
     "tekton.md:yaml:0": [1, 1],
+    # `mcs ask` assumes that Tekton also runs its affinity assistant.
+    "tekton.md:yaml:1": [2, 2],
     "deployment.yaml": [2],
     "gang.yaml": [4],
     "gpu-job.yaml": [1],
@@ -34,8 +39,13 @@ PODS_BY_STAGE = {
     "passing-data.yaml": [1, 1, 1],
     "single-cluster-parallel.yaml": [10],
 }
-# The submitter of a RayJob stays in the source cluster.
-NOT_ELECTED = {"kuberay.md:yaml:0": 1, "single-cluster-parallel.yaml": 10}
+# The submitter of a RayJob, the rsync server and Tekton's assistant stay in the source cluster.
+NOT_ELECTED = {
+    "tekton.md:yaml:1": 2,
+    "copy-data.md:yaml:0": 1,
+    "kuberay.md:yaml:0": 1,
+    "single-cluster-parallel.yaml": 10,
+}
 NOT_MANIFESTS = ["github-runners.md:yaml:0", "gitlab-runner.md:toml:0"]
 NEEDS_RUNTIME = "trainer.md:yaml:0"
 
@@ -43,7 +53,9 @@ NEEDS_RUNTIME = "trainer.md:yaml:0"
 def ask(*objects, count=2, **amounts):
     """Return the result of `mcs ask` for two clusters with `count` nodes each."""
     available = nodes(count, **(amounts or {"cpu": 16, "gpu": 8}))
-    return submit(federation(cluster1=available, cluster2=available), *objects, cluster="cluster1")
+    available += [profile(), offer()]
+    source = [*available, consent("cluster2"), claim("dataset", ClaimState.LOCAL)]
+    return submit(federation(cluster1=source, cluster2=available), *objects, cluster="cluster1")
 
 
 def read(name):
