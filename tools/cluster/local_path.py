@@ -30,7 +30,9 @@ async def start_local_path_provisioner(plane: ControlPlane) -> None:
     process = plane.processes[PROGRAM] = Process(
         PROGRAM,
         [
-            *(*plane.machine.enter_network, parts.locate(PROGRAM)[PROGRAM], "start"),
+            *plane.machine.enter_network,
+            parts.locate(PROGRAM)[PROGRAM],
+            "start",
             f"--kubeconfig={plane.kubeconfig}",
             f"--namespace={_NAMESPACE}",
             "--service-account-name=default",
