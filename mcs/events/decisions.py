@@ -302,6 +302,7 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
         prefers_node: Whether the target's kube-scheduler should prefer `node` to other nodes.
         avoids: The target's nodes that are reserved for other pods, and that this pod must not use.
         claims: The names of the pod's claims for which the delegate mounts a guest claim.
+        claim_uids: The UIDs of those claims in the source, as far as they were reported.
     """
 
     digest: str
@@ -315,6 +316,7 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
     prefers_node: bool = False
     avoids: tuple[str, ...] = ()
     claims: tuple[str, ...] = ()
+    claim_uids: tuple[str, ...] = ()
 
     @property
     def in_place(self) -> bool:
@@ -561,6 +563,7 @@ class PlacementRestated(PlacementDecision, tag="placement.restated", frozen=True
     avoids: tuple[str, ...] = ()
     is_revoked: bool = False
     claims: tuple[str, ...] = ()
+    claim_uids: tuple[str, ...] = ()
 
 
 class CompactionCompleted(Event, tag="compaction.completed", frozen=True, kw_only=True):

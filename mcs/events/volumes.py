@@ -71,6 +71,7 @@ class ReportedClaim(EventPart, frozen=True, kw_only=True):
 
     Attributes:
         state: The location of its data.
+        uid: The UID of the claim.
         size: The requested storage, in bytes.
         storage_class: The class that the user chose, or "" if any default class will do.
         cluster: The target of a held or remote claim.
@@ -89,6 +90,7 @@ class ReportedClaim(EventPart, frozen=True, kw_only=True):
     guest_uid: str = ""
     affinity: tuple[NodeSelectorTerm, ...] | None = None
     problem: str = ""
+    uid: str = ""
 
 
 class ReportedGuestClaim(EventPart, frozen=True, kw_only=True):

@@ -361,6 +361,7 @@ def _copy_source_access(placement: Placement, event: PodPlaced | PlacementRestat
     placement.uses_source_services = event.uses_source_services
     placement.uses_source_identity = event.uses_source_identity
     placement.claims = event.claims
+    placement.claim_uids = event.claim_uids
 
 
 def _observe(placement: Placement, event: DelegateObserved, now_ms: int) -> None:

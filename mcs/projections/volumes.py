@@ -23,6 +23,7 @@ from mcs.events.volumes import (
 from mcs.kubernetes.objects.dependencies import CLAIM
 from mcs.projections.claim_indexes import ClaimKey, list_claim_keys
 from mcs.projections.equivalence import EquivalenceKey
+from mcs.projections.placement import Placement
 from mcs.projections.proxy import Proxy
 from mcs.projections.tables import ProjectionTables
 
@@ -92,6 +93,13 @@ def is_claim_settled(state: ProjectionTables, key: ClaimKey, claim: ReportedClai
         return claim.state is ClaimState.REMOTE
     guest = find_guest(state, key, claim)
     return guest is not None and guest.state is GuestState.USED
+
+
+def has_deleted_claim(state: ProjectionTables, placement: Placement) -> bool:
+    """Return whether a claim of a placement has been deleted or recreated since the decision."""
+    keys = (ClaimKey(placement.source, placement.namespace, name) for name in placement.claims)
+    current = {claim.uid for key in keys if (claim := get_claim(state, key))}
+    return not current.issuperset(placement.claim_uids)
 
 
 def _is_following(state: ProjectionTables, key: ClaimKey, claim: ReportedClaim) -> bool:

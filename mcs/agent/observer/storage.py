@@ -75,7 +75,7 @@ class StorageReporter:
                 report = self.informer.classify(claim, volume)
                 is_elsewhere = report.state in {ClaimState.HELD, ClaimState.REMOTE}
                 if is_elsewhere or _is_enabled(self._namespaces.get(namespace)):
-                    as_source = report
+                    as_source = msgspec.structs.replace(report, uid=claim.metadata.uid)
         scope = format_claim_scope(namespace, name)
         self._set(SOURCE_CLAIM, scope, name, as_source)
         self._set(GUEST_CLAIM, scope, name, as_guest)

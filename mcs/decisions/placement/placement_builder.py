@@ -53,8 +53,11 @@ class PlacementBuilder:
             self._evaluator.real.is_packed(proxy.requests) or len(avoids) > MAX_AVOIDED_NODES
         )
         claims: tuple[str, ...] = ()
+        claim_uids: tuple[str, ...] = ()
         if proxy.uid in self._state.backlog.claim_users.keys and choice.target != proxy.source:
-            claims = tuple(key.name for key in list_following_claims(self._state, proxy))
+            following = list_following_claims(self._state, proxy)
+            claims = tuple(key.name for key in following)
+            claim_uids = tuple(each.uid for each in following.values() if each.uid)
         return build_pod_placed(
             proxy,
             choice,
@@ -64,6 +67,7 @@ class PlacementBuilder:
             prefers_node=prefers_node and _is_real_node(choice.node),
             avoids=avoids[:MAX_AVOIDED_NODES],
             claims=claims,
+            claim_uids=claim_uids,
         )
 
     def shrink_to_fit_cycle(self, events: list[PodPlaced], budget: CycleBudget) -> list[PodPlaced]:

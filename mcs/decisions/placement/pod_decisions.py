@@ -28,6 +28,7 @@ def build_pod_placed(
     prefers_node: bool = False,
     avoids: tuple[str, ...] = (),
     claims: tuple[str, ...] = (),
+    claim_uids: tuple[str, ...] = (),
 ) -> PodPlaced:
     """Build the decision to run a pod as the delegate `delegate_name`, preempting any `victims`."""
     return PodPlaced(
@@ -47,6 +48,7 @@ def build_pod_placed(
         prefers_node=prefers_node,
         avoids=avoids,
         claims=claims,
+        claim_uids=claim_uids,
     )
 
 

@@ -8,7 +8,7 @@ pod. A withdrawn local pod is not deleted, but becomes a waiting proxy again.
 - Any other pod stays if it fits in no other cluster, because its kubelet or kube-scheduler notices
   within seconds when the cause is fixed.
 - A delegate that avoids nodes whose reservation has ended is withdrawn too, because its node
-  affinity cannot be changed.
+  affinity cannot be changed. The same applies to a delegate whose claim was deleted or recreated.
 - Each attempt in a cluster gets twice as much time as the previous attempt in that cluster, so a
   pod that is only slow to start eventually gets enough time.
 - A group that must share one cluster moves as a whole or not at all. For a gang of which some
@@ -43,6 +43,7 @@ from mcs.projections.groups import GroupKey
 from mcs.projections.placement import Placement, PlacementDesiredState
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.projections.volumes import has_deleted_claim
 
 MAX_PODS: Final = 256
 """The maximum number of stuck pods that a cycle examines. Later cycles examine the rest."""
@@ -79,7 +80,7 @@ def relocate_stuck_pods(
         )
         key = (queue.compute_equivalence_class(proxy).key, placement.target, grows, lacks_node)
         returns = _returns_to_source(evaluator, proxy, placement)
-        starts_over = is_on_trial(placement) or _avoids_released_nodes(state, placement)
+        starts_over = is_on_trial(placement) or _has_outdated_spec(state, placement)
         if not returns and (placement.uid in done or (key in unmovable and not starts_over)):
             continue
         moving = [placement] if returns else _list_moving_together(state, placement)
@@ -195,6 +196,11 @@ def _returns_to_source(evaluator: Evaluator, proxy: Proxy, placement: Placement)
     source = state.membership.members.get(proxy.source)
     is_open = source is not None and not (source.cordoned or source.cordons.get(source.name))
     return is_open and may_scale_up(state, proxy)
+
+
+def _has_outdated_spec(state: State, placement: Placement) -> bool:
+    """Return whether a delegate needs a change that Kubernetes allows only for a new pod."""
+    return has_deleted_claim(state, placement) or _avoids_released_nodes(state, placement)
 
 
 def _avoids_released_nodes(state: State, placement: Placement) -> bool:

@@ -143,4 +143,5 @@ def _restate(placement: Placement) -> PlacementRestated:
         avoids=placement.avoids,
         is_revoked=placement.is_revoked,
         claims=placement.claims,
+        claim_uids=placement.claim_uids,
     )

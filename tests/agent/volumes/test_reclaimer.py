@@ -4,13 +4,16 @@ import asyncio
 
 import pytest
 
+from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUMES
+from mcs.testing.kubelet import PodStartFailure
 from tests.agent.volumes.stored_claim import (
     claim_stored_in_c2,
     get_claim,
     list_disks,
     run_pod,
 )
+from tests.support.members import KEYS
 
 pytestmark = pytest.mark.virtual_time
 
@@ -85,3 +88,23 @@ async def test_only_an_active_pod_keeps_the_data_of_a_claim_whose_protection_was
         await asyncio.sleep(60)
 
         assert list_disks(world) == left
+
+
+@pytest.mark.parametrize("has_rival", [False, True])
+async def test_a_stuck_pod_starts_with_the_claim_that_has_replaced_its_own(has_rival):
+    async with claim_stored_in_c2() as world:
+        world.c2.kubelet.choose_failure = lambda pod: (
+            pod.metadata.labels[KEYS.attempt_label] == "1"
+            and pod.metadata.name.endswith("second")
+            and PodStartFailure.MOUNT
+        )
+        await world.c1.create_pod("second", to="c2")
+        await asyncio.sleep(5)
+        await world.c1.remove(VOLUME_CLAIMS, "data")
+        await world.c1.create_claim()
+        if has_rival:
+            await world.c1.create_pod("third", to="c2")
+        await asyncio.sleep(200)
+
+        assert world.c1.find(PODS, "second", "default")["status"]["phase"] == "Running"
+        assert list_disks(world) == [("c2", 1 + has_rival)]
