@@ -57,10 +57,17 @@ PERMISSIONS: Final = (
     Permission(
         PermissionScope.CLUSTER,
         ["pods"],
-        ["create", "patch"],
-        "create delegates, and update them when their proxies change",
+        ["create"],
+        "create delegates",
         "mcs-agent-pods",
         roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["pods"],
+        ["patch"],
+        "update delegates and elected pods, and elect a pod that mounts a remote claim",
+        "mcs-agent-pods, mcs-agent-adoptions",
     ),
     Permission(
         PermissionScope.CLUSTER,

@@ -50,8 +50,11 @@ rules:
 {{- if has "target" .Values.agent.roles }}
 - apiGroups: ['']
   resources: [pods]
-  verbs: [create, patch]
+  verbs: [create]
 {{- end }}
+- apiGroups: ['']
+  resources: [pods]
+  verbs: [patch]
 - apiGroups: ['']
   resources: [pods]
   verbs: [delete]
