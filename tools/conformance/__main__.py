@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from mcs.names import VIRTUAL_NODE_PREFIX, VIRTUAL_NODE_TAINT
-from tools.conformance import clusters, results
+from tools.conformance import clusters, results, storage
 from tools.conformance.clusters import SOURCE, TARGET, ConformanceFederation
 from tools.conformance.results import Attempt, Verdict
 from tools.conformance.workers import PlannedTest, Suite, is_waiting_test, run_tests
@@ -57,7 +57,11 @@ class _Run:
             (self._folder / name).mkdir(parents=True)
         (self._folder / "workers.log").write_text("")
         print(f"Starting two clusters for {len(self._attempts)} tests. Logs go to {self._folder}.")
-        async with ConformanceFederation() as federation:
+        async with ConformanceFederation() as federation, asyncio.TaskGroup() as tasks:
+            source, target = (federation.planes[name].api for name in (SOURCE, TARGET))
+            mirror = tasks.create_task(
+                storage.mirror_classes(source, target, clusters.NAMESPACE_PREFIX)
+            )
             suite, pending = self._define_suite(federation), list(self._attempts)
             try:
                 for number in range(1, self._arguments.retries + 2):
@@ -65,6 +69,7 @@ class _Run:
                     await run_tests(suite, planned, self._arguments.workers)
                     pending = [name for name in pending if self._judge(name) is Verdict.FAILED]
             finally:
+                mirror.cancel()
                 federation.save_logs(self._folder / "clusters")
                 self._print_summary()
         return not pending
@@ -79,6 +84,7 @@ class _Run:
                 *(f"--kubeconfig={source.kubeconfig}", f"--kubectl-path={kubectl}"),
                 *("--provider=skeleton", "--num-nodes=1", "--dump-logs-on-failure=false"),
                 f"--non-blocking-taints={VIRTUAL_NODE_TAINT}",
+                f"--storage.testdriver={storage.DRIVER_FILE}",
                 *("--ginkgo.v", "--ginkgo.no-color", "--ginkgo.silence-skips"),
                 "--ginkgo.timeout=24h",
             ],

@@ -6,12 +6,13 @@ import os
 import shutil
 import subprocess
 from collections.abc import Iterable
+from dataclasses import replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from mcs.kubernetes.consent import OPEN_ALL
-from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, TARGET_LABELS, Keys
-from tools.cluster import kubelet
+from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, STORAGE_LABELS, TARGET_LABELS, Keys
+from tools.cluster import kubelet, local_path
 from tools.cluster.commands import Options
 from tools.cluster.kubelet import NodeOptions
 from tools.cluster.machine import Machine
@@ -25,6 +26,7 @@ _ELECT_LABEL = "conformance/elect"
 NAMESPACE_LABELS = {
     NAMESPACE_LABEL: NAMESPACE_ENABLED,
     TARGET_LABELS + TARGET: OPEN_ALL,
+    STORAGE_LABELS + TARGET: NAMESPACE_ENABLED,
     _ELECT_LABEL: "true",
 }
 """The labels of each test namespace in the source."""
@@ -38,8 +40,13 @@ _NODE = NodeOptions(
 # With the default rate limit, the deletion of hundreds of namespaces delays the other controllers.
 # Many tests connect to cluster IPs, which needs the same Service range in both clusters.
 _OPTIONS = Options(client_qps=100, service_cidr="10.96.0.0/16", platform="bare")
+# In Kubernetes 1.34 and 1.35, MutatingAdmissionPolicies are in beta and off by default.
+_BETA_POLICY_FLAGS = {
+    "feature-gates": "MutatingAdmissionPolicy=true",
+    "runtime-config": "admissionregistration.k8s.io/v1beta1=true",
+}
 _SAVED_RESOURCES = (
-    *("api/v1/pods", "api/v1/events", "api/v1/services"),
+    *("api/v1/pods", "api/v1/events", "api/v1/services", "api/v1/persistentvolumeclaims"),
     "apis/discovery.k8s.io/v1/endpointslices",
 )
 _ELECT_PATH, _CLUSTERNAME_PATH = (
@@ -84,6 +91,7 @@ spec:
         maxCount: 1000
         podSecurity: privileged
         allowExec: true
+      storage: {{classes: ["*"]}}
 """
 
 
@@ -96,7 +104,7 @@ def install() -> None:
     kubelet.install()
     debian_packages.install(images.DEBIAN_PACKAGES)
     parts.download_source("conformance")
-    for name in ("conformance", "kubernetes", "etcd", "kwok", "coredns"):
+    for name in ("conformance", "kubernetes", "etcd", "kwok", "coredns", local_path.PROGRAM):
         parts.locate(name)
 
 
@@ -104,7 +112,11 @@ class ConformanceFederation(Federation):
     """A source and a target with relays, in which pods can reach nothing outside their cluster."""
 
     def __init__(self) -> None:
-        super().__init__(SOURCE, TARGET, options=_OPTIONS, node=_NODE, relays=True)
+        options, self._elect_policy = _OPTIONS, _ELECT_POLICY
+        if parts.get_kubernetes_minor() < (1, 36):
+            options = replace(_OPTIONS, flags={"apiserver": _BETA_POLICY_FLAGS})
+            self._elect_policy = _ELECT_POLICY.replace("k8s.io/v1\n", "k8s.io/v1beta1\n")
+        super().__init__(SOURCE, TARGET, options=options, node=_NODE, relays=True)
 
     async def start(self) -> None:
         """Start the clusters, and elect all pods in namespaces that have `NAMESPACE_LABELS`."""
@@ -115,11 +127,12 @@ class ConformanceFederation(Federation):
             assert plane.machine is not None
             raise_fence(plane.machine, nats_port)
             plane.processes["kwok"].kill()
-        await self.planes[SOURCE].apply(_ELECT_POLICY)
+            await local_path.start_local_path_provisioner(plane)
+        await self.planes[SOURCE].apply(self._elect_policy)
         await self.planes[TARGET].apply(_TENANCY_POLICY)
 
     async def save_objects(self, namespaces: Iterable[str], file: Path) -> None:
-        """Write the pods, Events, Services and EndpointSlices of both clusters to a JSON file."""
+        """Write the `_SAVED_RESOURCES` of these namespaces in both clusters to a JSON file."""
         saved = {}
         for namespace in namespaces:
             for cluster, plane in self.planes.items():

@@ -30,6 +30,7 @@ from tools.conformance.results import Attempt
 _WAITING_TESTS = re.compile(
     r"should \*not\* be restarted|monotonically increasing|CronJob|exec readiness probe timeout"
     r"|never be ready|should fail substituting|rolling updates|after startup probe enables it"
+    r"|should provide basic identity"
 )
 _WAITING_TEST_INTERVAL_S = 2.0
 

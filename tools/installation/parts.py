@@ -64,7 +64,6 @@ class Part:
         links: The target of each symbolic link to restore, because Go module archives omit links.
         edits: The old and the new text for each source file to patch before the build.
         conda_packages: The conda-forge packages that contain the same programs.
-        unoptimized: A pattern of Go packages to compile without optimization, which is faster.
     """
 
     module: str
@@ -74,7 +73,6 @@ class Part:
     links: dict[str, str] = field(default_factory=dict, repr=False)
     edits: dict[str, tuple[str, str]] = field(default_factory=dict, repr=False)
     conda_packages: tuple[str, ...] = field(default=(), repr=False)
-    unoptimized: str = field(default="", repr=False)
 
 
 PARTS = {
@@ -128,7 +126,6 @@ PARTS = {
             "nonewprivs": "k8s.io/kubernetes/test/images/nonewprivs",
         },
         stamps=_KUBERNETES_STAMPS,
-        unoptimized="k8s.io/kubernetes/test/...",
     ),
     "argo": Part(
         module="github.com/argoproj/argo-workflows/v3",
@@ -210,7 +207,7 @@ CONTROLLERS = ("kueue", "karpenter", "tekton", "jobset", "lws", "kuberay", "trai
 _ONLY_IF_NAMED = (*CONTROLLERS, "conformance", "metrics-server", "kube-router")
 # Optimizing these programs would take longer than they compute in all tests together. Only their
 # standard library is optimized, which they share with the other parts.
-_MOSTLY_IDLE = (*CONTROLLERS, "argo", "krew", "kube-router", "metrics-server", "natscli")
+_MOSTLY_IDLE = (*_ONLY_IF_NAMED, "argo", "krew", "natscli")
 
 
 class BuildFailed(RuntimeError):
@@ -363,8 +360,6 @@ def _build(name: str, programs: list[str], folder: Path) -> None:
     with tempfile.TemporaryDirectory(dir=folder.parent, prefix=f".{name}-") as scratch:
         module = _get_module_folder(name)
         source_flags = _patch_source(name, module, Path(scratch))
-        if part.unoptimized:
-            source_flags.append(f"-gcflags={part.unoptimized}=-N -l -dwarf=false")
         if name in _MOSTLY_IDLE:
             source_flags += ["-gcflags=all=-N -l -dwarf=false", "-gcflags=std=-dwarf=false"]
         for program in programs:
