@@ -19,6 +19,7 @@ class GroupWorkload(Item, frozen=True, kw_only=True):
         backoff_limit: The number of failed pods that a Job tolerates.
         finishing: The number of a Job's pods that succeed after a few seconds.
         cautious: Whether a StatefulSet is `OrderedReady`, or a Deployment has `maxUnavailable: 0`.
+        claim: The claim that each pod mounts, if any. `{}` stands for the pod's ordinal.
     """
 
     cluster: str
@@ -31,6 +32,7 @@ class GroupWorkload(Item, frozen=True, kw_only=True):
     backoff_limit: int = 100
     finishing: int = 0
     cautious: bool = False
+    claim: str = ""
 
 
 class UpdateGroup(Item, frozen=True, kw_only=True):

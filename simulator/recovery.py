@@ -144,6 +144,8 @@ async def _check_volumes(world: World, users: Users, checking: asyncio.Task[None
     late = [fault for fault in world.plan.faults if isinstance(fault, LateWrites)]
     last_write_s = max((each.at_s + each.for_s + each.delay_s for each in late), default=0)
     await asyncio.sleep(last_write_s - world.clock.monotonic())
+    if world.plan.groups:
+        await _check_groups(world, users)
     await users.claims.wait_for_outcomes()
     _check_no_false_loss(world)
     if world.checkers.journal.damaged:

@@ -89,8 +89,8 @@ class Users:
 
     def __init__(self, world: World, fault_phase: FaultPhase) -> None:
         self.jobs: set[str] = set()
-        self.groups = GroupOwners(world)
         self.claims = ClaimUsers(world, fault_phase)
+        self.groups = GroupOwners(world, self.claims.outcomes)
         self._world, self._fault_phase = world, fault_phase
         self._are_streams_stopped = False
 

@@ -110,6 +110,14 @@ class InterruptAgent(Item, frozen=True, kw_only=True):
     for_s: float
 
 
+class DrainNode(Item, frozen=True, kw_only=True):
+    """An operation that cordons a node for `for_s` seconds, and deletes the pods on that node."""
+
+    cluster: str
+    node: str
+    for_s: float
+
+
 class LoseLog(Item, frozen=True, kw_only=True):
     """An operation in which the whole event log is lost, and mcs starts again with an empty log."""
 
@@ -122,5 +130,6 @@ VolumeOperation = (
     | DeleteGuestClaim
     | DisruptStorage
     | InterruptAgent
+    | DrainNode
     | LoseLog
 )

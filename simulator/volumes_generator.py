@@ -6,8 +6,11 @@ from collections.abc import Iterator
 from random import Random
 from typing import Final
 
+from msgspec.structs import replace
+
 from simulator.cluster_plan import ClusterPlan
 from simulator.fault_generator import FaultGenerator
+from simulator.groups_generator import generate_groups_plan
 from simulator.older_agents import LAST_SCHEMA_WITHOUT_VOLUMES
 from simulator.plan import (
     ApiDown,
@@ -28,6 +31,7 @@ from simulator.plan import (
     Plan,
     ReleasePod,
     RemoveCluster,
+    RemoveNode,
     StopAgents,
     Upgrade,
 )
@@ -37,6 +41,7 @@ from simulator.volume_plan import (
     DeleteClaim,
     DeleteGuestClaim,
     DisruptStorage,
+    DrainNode,
     ExpandClaim,
     InterruptAgent,
     LoseLog,
@@ -50,6 +55,8 @@ _FAULT_PHASE_S: Final = 28.0
 
 def generate_volumes_plan(seed: int, random: Random) -> Plan:
     """Generate a plan with claims. The seed's last digit can select a special situation."""
+    if seed % 10 == 4:
+        return _generate_groups_with_claims(seed, random)
     generator = _VolumesGenerator(random)
     workload = [*generator.draw_claims_and_pods(races=seed % 10 not in {5, 6, 7, 9})]
     workload += [generator.draw_disruption() for _ in range(random.choice((0, 1, 2, 3, 5)))]
@@ -71,6 +78,8 @@ def generate_volumes_plan(seed: int, random: Random) -> Plan:
         ]
     elif seed % 10 in {5, 6}:
         workload += generator.draw_failed_start()
+    elif seed % 10 == 2:
+        workload += [generator.draw_node_disruption() for _ in range(random.randint(1, 3))]
     return Plan(
         seed=seed,
         clusters=generator.clusters,
@@ -79,6 +88,31 @@ def generate_volumes_plan(seed: int, random: Random) -> Plan:
         fault_phase_s=_FAULT_PHASE_S,
         workload=tuple(sorted(workload, key=lambda item: item.at_s)),
         faults=tuple(sorted(faults, key=lambda item: item.at_s)),
+    )
+
+
+def _generate_groups_with_claims(seed: int, random: Random) -> Plan:
+    """Generate disrupted groups whose members share a claim, or have one claim each."""
+    # The first argument selects the variant of the plan. Variant 4 has inferred StatefulSets.
+    plan = generate_groups_plan(random.choice((0, 0, 4)), random)
+    workload = [item for item in plan.workload if item not in plan.groups]
+    disks = random.choice(("node", "cluster"))
+    for group in plan.groups:
+        claim = f"{group.name}-{{}}"
+        if group.kind not in {"StatefulSet", "Pod"}:
+            claim, disks = group.name, "cluster"
+        # An update can add one replica.
+        names = sorted({claim.format(ordinal) for ordinal in range(group.replicas + 1)})
+        workload += [CreateClaim(at_s=3, cluster=group.cluster, name=name) for name in names]
+        workload.append(replace(group, claim=claim))
+    if random.random() < 0.3:
+        cluster, failing = random.choice(plan.clusters[1:]), StorageTrouble.FAILING_PROVISIONER
+        workload.append(DisruptStorage(at_s=3, cluster=cluster.name, trouble=failing, for_s=0))
+    return replace(
+        plan,
+        seed=seed,
+        clusters=tuple(replace(each, disks=disks) for each in plan.clusters),
+        workload=tuple(sorted(workload, key=lambda item: item.at_s)),
     )
 
 
@@ -179,6 +213,17 @@ class _VolumesGenerator:
             )
             yield random.choice((stale, StopAgents(at_s=at_s, cluster=cluster, for_s=3)))
         yield DeleteDelegate(at_s=at_s + random.uniform(0.6, 0.9), number=0, grace_s=0)
+
+    def draw_node_disruption(self) -> Operation:
+        """Draw the loss or the drain of a node. A node-local disk is lost with its node."""
+        random = self._random
+        at_s, for_s = self.draw_time_s(), round(random.uniform(1, 15), 2)
+        cluster = random.choice((*self.clusters, self.clusters[1]))
+        number = random.choice((0, 0, len(cluster.nodes) - 1))
+        if random.random() < 0.5:
+            return RemoveNode(at_s=at_s, cluster=cluster.name, number=number, for_s=for_s)
+        node = f"{cluster.name}-n{number + 1}"
+        return DrainNode(at_s=at_s, cluster=cluster.name, node=node, for_s=for_s)
 
     def draw_disruption(self) -> Operation:
         """Draw an operation that interferes with pods, storage or agents."""

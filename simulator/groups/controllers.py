@@ -21,9 +21,11 @@ from mcs.kubernetes.pods.tolerations import NOT_READY_TAINT
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.registry import Request
 from mcs.testing.kubelet import RUN_FOR
+from mcs.testing.storage.system import build_claim_volumes
 from simulator.checkers.object_history import TrackedPod
 from simulator.clusters import NAMESPACE
 from simulator.group_plan import GroupWorkload, UpdateGroup
+from simulator.volumes.datasets import ORIGIN
 from simulator.world import World
 
 HEAD_MILLI: Final = 100
@@ -176,6 +178,9 @@ class Controller:
         }
         if self.spec.kind == "StatefulSet" and not size:
             spec["subdomain"], container["args"] = name, [f"--join={name}-0.{name}"]
+        if self.spec.claim:
+            spec["volumes"] = build_claim_volumes(self.spec.claim.format(ordinal))
+            annotations[ORIGIN] = f"{self.spec.cluster} {self._world.clock.monotonic()}"
         return {"metadata": metadata | self._build_metadata(ordinal, revision), "spec": spec}
 
     def _build_metadata(self, ordinal: int, revision: int) -> Json:

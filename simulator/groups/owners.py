@@ -3,7 +3,7 @@
 After the fault phase, most disruptions continue. Each workload must reach one of these outcomes:
 
 - All pods of the workload run, or it is a Job that has ended.
-- No permitted cluster has room for the whole workload.
+- No permitted cluster has room for the whole workload on nodes that can mount its volumes.
 - Only a person can resolve the situation, and a pod names a command. The owner of the workload then
   runs that command, after which the workload must reach one of the other outcomes.
 """
@@ -30,6 +30,7 @@ from simulator.groups.disruptions import Disruptor, send_request
 from simulator.groups.evictions import EvictionChecker
 from simulator.groups.truth import GroupTruth
 from simulator.plan import Burst
+from simulator.volumes.outcomes import VolumeOutcomes
 from simulator.world import World
 
 RECOVERY_S: Final = 90
@@ -50,8 +51,8 @@ _COMMAND: Final = re.compile(r"run `(kubectl [^`]*)`")
 class GroupOwners:
     """The simulated users who create, update and repair the workloads whose pods form groups."""
 
-    def __init__(self, world: World) -> None:
-        self._world, self._truth = world, GroupTruth(world)
+    def __init__(self, world: World, volumes: VolumeOutcomes) -> None:
+        self._world, self._truth = world, GroupTruth(world, volumes)
         self._disruptor = Disruptor(world, self._truth)
         self._groups: dict[str, Controller] = {}
         # The seconds for which each workload has been stuck, and has shown a suggested command.

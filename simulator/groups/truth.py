@@ -6,12 +6,14 @@ This module uses no scheduling code of mcs, and does not read the event log.
 from __future__ import annotations
 
 from collections import Counter
+from itertools import product
 
 from mcs.names import VIRTUAL_NODE_PREFIX
 from mcs.quantities import CPU
 from simulator.checkers.free_capacity import FreeCapacity
 from simulator.checkers.object_history import TrackedPod
 from simulator.groups.controllers import Controller, Member
+from simulator.volumes.outcomes import VolumeOutcomes
 from simulator.world import World
 
 
@@ -22,7 +24,8 @@ class GroupTruth:
         cordoned: The clusters that an operator has cordoned.
     """
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, volumes: VolumeOutcomes) -> None:
+        self._volumes = volumes
         self.cordoned: set[str] = set()
         self._world, self._history = world, world.checkers.history
         self._capacity = FreeCapacity(self._history)
@@ -75,8 +78,36 @@ class GroupTruth:
         used, sizes = self._capacity.sum_requests(cluster), self._world.clusters[cluster].sizes
         nodes = self._capacity.list_eligible_nodes(cluster, {})
         free = [sizes[node] - used.get(node, {}).get(CPU, 0) for node in nodes]
+        if group.spec.claim and not self._fits_with_volumes(
+            group, cluster, Counter(dict(zip(nodes, free, strict=True)))
+        ):
+            return False
         for milli in sorted(needed.elements(), reverse=True):
             if max(free, default=0) < milli:
                 return False
             free[free.index(max(free))] -= milli
         return True
+
+    def _fits_with_volumes(self, group: Controller, cluster: str, free: Counter[str]) -> bool:
+        """Return whether the missing and outdated members fit on the nodes of their volumes."""
+        spec, missing = group.spec, Counter(group.list_ordinals())
+        for member, name in self.list_running(group):
+            pod = self.find_real_pod(member.pod)
+            if name == cluster and member.revision == group.revision:
+                # All pods of a Deployment are alike, and have the ordinal 0.
+                del missing[
+                    max(missing, default=0) if spec.kind == "Deployment" else member.ordinal
+                ]
+            elif pod and pod.node in free:
+                free[pod.node] += group.get_milli(member.ordinal, member.revision)
+        choices = (
+            self._volumes.list_nodes(spec.cluster, spec.claim.format(ordinal), cluster)
+            for ordinal in missing
+        )
+        for nodes in product(*choices):
+            needed: Counter[str] = Counter()
+            for ordinal, node in zip(missing, nodes, strict=True):
+                needed[node] += group.get_milli(ordinal)
+            if not needed - free:
+                return True
+        return False

@@ -23,6 +23,7 @@ from simulator.volume_plan import (
     DeleteClaim,
     DeleteGuestClaim,
     DisruptStorage,
+    DrainNode,
     ExpandClaim,
     InterruptAgent,
     LoseLog,
@@ -32,6 +33,7 @@ from simulator.volume_plan import (
 from simulator.volumes.datasets import EXPANSION_BYTES, ORIGIN, Dataset, DatasetChecker
 from simulator.volumes.disruptions import (
     POLL_S,
+    drain_node,
     interrupt_agent,
     restart_with_empty_log,
     send,
@@ -56,7 +58,7 @@ class ClaimUsers:
         }
         self._reached = world.mechanisms.reached
         self._datasets = DatasetChecker(self._clusters, world.checkers.violations, self._reached)
-        self._outcomes = VolumeOutcomes(self._clusters, self._datasets, world.keys)
+        self.outcomes = VolumeOutcomes(self._clusters, self._datasets, world)
         self._unfinished: list[MountClaims] = []
 
     async def perform(self, item: VolumeOperation) -> None:
@@ -71,7 +73,7 @@ class ClaimUsers:
             case ExpandClaim():
                 await self._expand_claim(item)
             case DeleteGuestClaim():
-                if guests := self._outcomes.list_claims(guests=True):
+                if guests := self.outcomes.list_claims(guests=True):
                     cluster, guest, dataset = guests[item.number % len(guests)]
                     dataset.destroyed_in.add(cluster.name)
                     self._reached.add("an administrator deleted a guest claim")
@@ -86,6 +88,8 @@ class ClaimUsers:
                     await switch(is_active=False)
             case InterruptAgent():
                 await interrupt_agent(self._world, item, self._fault_phase)
+            case DrainNode():
+                await drain_node(self._world, item, self._fault_phase)
             case LoseLog():
                 await restart_with_empty_log(self._world)
             case _:
@@ -100,7 +104,7 @@ class ClaimUsers:
         await self._wait_for(self._list_runnable_pods)
         readers = [
             MountClaims(at_s=0, cluster=each.cluster, name=f"read-{each.name}", claims=(each.name,))
-            for _, _, each in self._outcomes.list_claims(guests=False)
+            for _, _, each in self.outcomes.list_claims(guests=False)
             if each.disk
         ]
         async with asyncio.TaskGroup() as tasks:
@@ -113,10 +117,10 @@ class ClaimUsers:
             await self._wait_for(
                 lambda: (f"the deletion of pod {p.name}" for p in self._unfinished)
             )
-        await self._wait_for(self._outcomes.list_leftovers)
+        await self._wait_for(self.outcomes.list_leftovers)
 
     def _list_runnable_pods(self) -> list[str]:
-        runnable = self._outcomes.list_runnable(self._unfinished)
+        runnable = self.outcomes.list_runnable(self._unfinished)
         return [f"pod {pod.cluster}/{pod.name}, which could run" for pod in runnable]
 
     async def _wait_for(self, list_missing: Callable[[], Iterable[str]]) -> None:

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final
 
 from mcs.errors import ClusterError, Unreachable
-from mcs.kubernetes.kinds import LEASES, PODS
+from mcs.kubernetes.kinds import LEASES, NODES, PODS
 from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUMES
 from mcs.ports import Stream
 from mcs.testing.api_server.registry import Request
@@ -17,7 +17,7 @@ from mcs.testing.storage.system import SimulatedStorage
 from simulator.clusters import NAMESPACE
 from simulator.fault_phase import FaultPhase
 from simulator.storage_cluster import ClusterWithStorage
-from simulator.volume_plan import InterruptAgent, StorageTrouble
+from simulator.volume_plan import DrainNode, InterruptAgent, StorageTrouble
 from simulator.world import World
 
 POLL_S: Final = 0.25
@@ -90,6 +90,17 @@ async def interrupt_agent(world: World, item: InterruptAgent, fault_phase: Fault
         else:
             world.processes[name].kill(calls=0, down_s=item.for_s)
         return
+
+
+async def drain_node(world: World, item: DrainNode, fault_phase: FaultPhase) -> None:
+    """Cordon a node, delete its pods, and uncordon the node after the planned time."""
+    api = world.clusters[item.cluster].api
+    await send(partial(api.patch, NODES, item.node, {"spec": {"unschedulable": True}}))
+    for pod in list(world.checkers.history.list_pods_on_node(item.cluster, item.node)):
+        world.mechanisms.reached.add("a pod with a claim was drained")
+        await send(partial(api.delete, PODS, pod.name, namespace=NAMESPACE, uid=pod.uid))
+    await fault_phase.wait(item.for_s)
+    await send(partial(api.patch, NODES, item.node, {"spec": {"unschedulable": None}}))
 
 
 async def restart_with_empty_log(world: World) -> None:

@@ -17,9 +17,9 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 
 from mcs.kubernetes.kinds import NODES, PODS, Node
-from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUMES
-from mcs.kubernetes.volumes.locations import SELECTED_NODE
-from mcs.names import VIRTUAL_NODE_PREFIX, Keys
+from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUMES, PersistentVolumeClaim
+from mcs.kubernetes.volumes.locations import SELECTED_NODE, find_held_location
+from mcs.names import VIRTUAL_NODE_PREFIX
 from mcs.testing.api_server import Json
 from mcs.testing.storage.objects import (
     get_annotation,
@@ -33,15 +33,17 @@ from simulator.clusters import NAMESPACE
 from simulator.storage_cluster import ClusterWithStorage
 from simulator.volume_plan import MountClaims
 from simulator.volumes.datasets import ORIGIN, Dataset, DatasetChecker
+from simulator.world import World
 
 
 class VolumeOutcomes:
     """A view of all clusters that shows which outcomes are still missing."""
 
     def __init__(
-        self, clusters: Mapping[str, ClusterWithStorage], datasets: DatasetChecker, keys: Keys
+        self, clusters: Mapping[str, ClusterWithStorage], datasets: DatasetChecker, world: World
     ) -> None:
-        self._clusters, self._datasets, self._keys = clusters, datasets, keys
+        self._clusters, self._datasets, self._keys = clusters, datasets, world.keys
+        self._world = world
 
     def list_claims(self, *, guests: bool) -> list[tuple[ClusterWithStorage, Json, Dataset]]:
         """List the guest claims or the users' claims, each with its cluster and dataset."""
@@ -51,6 +53,16 @@ class VolumeOutcomes:
             for claim in cluster.api.objects(VOLUME_CLAIMS)
             if (dataset := self._datasets.find(get_request(claim)))
             and guests == (dataset.cluster != cluster.name)
+        ]
+
+    def list_nodes(self, source: str, name: str, cluster: str) -> list[str]:
+        """List the nodes of a cluster that have or can get the volume for a claim of `source`."""
+        return [
+            node
+            for _, claim, dataset in self.list_claims(guests=False)
+            if (dataset.cluster, dataset.name) == (source, name)
+            for node in sorted(self._clusters[cluster].nodes)
+            if self._can_mount(self._clusters[cluster], node, claim, dataset)
         ]
 
     def list_runnable(self, pods: Sequence[MountClaims]) -> list[MountClaims]:
@@ -137,6 +149,13 @@ class VolumeOutcomes:
     ) -> bool:
         """Return whether a node has or can get the volume for a user's claim."""
         source = self._clusters[dataset.cluster]
+        if _is_cordoned(cluster, node) or _is_cordoned(source, VIRTUAL_NODE_PREFIX + cluster.name):
+            return False
+        held = find_held_location(
+            msgspec.convert(claim, PersistentVolumeClaim), source.name, self._keys
+        )
+        if held and held.cluster in self._world.unreachable:
+            return False
         if self._is_remote(source, claim):
             return any(
                 _can_provide(cluster, node, guest)
@@ -151,6 +170,11 @@ class VolumeOutcomes:
             and not (source.plan.lacks_claim_policy or cluster.storage.provisioner.failure)
             and _has_consent(source, cluster)
         )
+
+
+def _is_cordoned(cluster: ClusterWithStorage, node: str) -> bool:
+    stored = cluster.api.find(NODES, node) or {}
+    return bool(stored.get("spec", {}).get("unschedulable"))
 
 
 def _has_consent(source: ClusterWithStorage, target: ClusterWithStorage) -> bool:
