@@ -3,7 +3,7 @@
 from mcs.app.operator_commands import format_claims_warning, format_drain_hint
 from mcs.events.observations import OperatorAction, OperatorCommanded, VirtualNodeObserved
 from tests.log_builder import World, node, proxy
-from tests.support.stored_claims import claim, guest, store
+from tests.support.volume_reports import claim, guest, store
 
 
 def test_a_cordon_lists_a_drain_for_each_source_with_remote_pods_in_the_cluster():

@@ -13,7 +13,7 @@ from tests.browser.pages import (
     shown,
 )
 from tests.log_builder import World, node, proxy
-from tests.support.stored_claims import claim, guest, mounts, only_on, store
+from tests.support.volume_reports import claim, guest, mounts, only_on, store
 
 pytestmark = pytest.mark.browser
 
@@ -33,7 +33,16 @@ async def test_the_list_of_claims_and_the_details_of_a_pod_show_where_data_is(tm
         async with shown(f"{address}/#view=clusters") as page:
             rows = find_row(page, TABLE, "")
             cells = await read_cells(find_row(page, TABLE, "Remote"))
-            assert cells[:8] == ["data", "default", "c1", "c2", "Remote", "1 GiB", "fast", "zone=a"]
+            assert cells[:8] == [
+                "data",
+                "default",
+                "c1",
+                "c2",
+                "Remote",
+                "1 GiB",
+                "standard",
+                "zone=a",
+            ]
             assert (await read_cells(find_row(page, TABLE, "Retained")))[0] == MARKUP
             assert not await find_cut_off_content(page)
             await page.get_by_role("button", name="Next page").click()

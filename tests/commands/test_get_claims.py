@@ -16,7 +16,7 @@ from tests.log_builder import GIB
 from tests.query.scoped.tenants import MARKER, OTHER_NAMESPACE, RecordingClient, create_world
 from tests.stored_log import exported
 from tests.support import command_line
-from tests.support.stored_claims import claim, guest, only_on, store
+from tests.support.volume_reports import claim, guest, only_on, store
 
 run, default_address = command_line.run, command_line.default_address
 
@@ -45,7 +45,7 @@ def get(run, log):
 def test_the_table_shows_the_cluster_and_the_node_of_a_volume(get):
     assert [line.split() for line in get("pvc data")[1].splitlines()] == [
         ["NAME", "STATUS", "CLUSTER", "SIZE", "CLASS", "TOPOLOGY"],
-        ["data", "Remote", "c2", "20Gi", "fast", "node=n1"],
+        ["data", "Remote", "c2", "20Gi", "standard", "node=n1"],
     ]
     assert json.loads(get("persistentvolumeclaim/data -o json")[1])["guest"] == "mcs-c1-data"
     assert "\x1b" not in get("claims -A -o wide")[1]

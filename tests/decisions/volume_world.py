@@ -19,7 +19,7 @@ class VolumeWorld(GangWorld):
 
     def mount(self, uids, claims="data", **fields):
         """Report new pods that mount the same claims."""
-        pods = (proxy(uid, dependencies=mounts(claims), **fields) for uid in uids.split())
+        pods = (proxy(uid, dependencies=mounts(*claims.split()), **fields) for uid in uids.split())
         self.proxies("c1", *pods)
 
     def hold(self, cluster, name="data", state=GuestState.OPEN):

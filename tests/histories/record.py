@@ -378,7 +378,9 @@ def _follow_first_pod(world):
     """Let two stuck pods take their new claim to another target, and keep a later pod there."""
 
     def settle(*uids, claims="data"):
-        world.proxies("c7", *(proxy(uid, dependencies=reports.mounts(claims)) for uid in uids))
+        world.proxies(
+            "c7", *(proxy(uid, dependencies=reports.mounts(*claims.split())) for uid in uids)
+        )
         for name in "c7", "v1", "v2":
             world.heartbeat(name, decision=world.read())
         while world.cycle():
@@ -390,19 +392,19 @@ def _follow_first_pod(world):
     world.capacity("c7", reports.consent("v1", "v2", "c9"), *map(reports.claim, ("data", "x", "y")))
     settle("vol1", "vol2")
     world.capacity("v1", reports.guest(state=GuestState.OPEN, source="c7"))
-    world.capacity("c7", reports.claim("data", ClaimState.HELD, "v1"))
+    world.capacity("c7", reports.claim("data", ClaimState.HELD, "v1", source="c7"))
     ids = "vol1.1", "vol2.1"
     world.delegates("v1", "c7", *(delegate(id, problem="no volume") for id in ids))
     world.tick(5, times=7)
     settle("vol3", claims="x y")
     ended = {"namespace": "default", "name": "d", "end": End.DELETED}
     world.delegates("v1", "c7", *(DelegateGone(placement=id, **ended) for id in ids))
-    world.capacity("v1", reports.gone(reports.guest()))
+    world.capacity("v1", reports.gone(reports.guest(source="c7")))
     settle()
     world.capacity("c7", reports.claim())
     settle()
     world.capacity("v2", reports.guest(source="c7", affinity=reports.only_on("zone", "a")))
-    world.capacity("c7", reports.claim("data", ClaimState.REMOTE, "v2"))
+    world.capacity("c7", reports.claim("data", ClaimState.REMOTE, "v2", source="c7"))
     settle("vol4")
     assert world.state.ledger.placements["vol2.2"].target == "v2"
 

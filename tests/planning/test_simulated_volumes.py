@@ -8,7 +8,7 @@ from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_rec
 from tests.log_builder import GIB, node, proxy
 from tests.planning.histories import RunningPodsWorld
 from tests.support.recordings import record
-from tests.support.stored_claims import claim, consent, guest, mounts, offer_storage, store
+from tests.support.volume_reports import claim, consent, guest, mounts, offer_storage, store
 
 
 @pytest.fixture

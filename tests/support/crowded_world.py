@@ -132,7 +132,7 @@ class CrowdedWorld(World):
 
     def _draw_claims(self, probability):
         count = self.random.choice([1, 1, 2]) if self._uses("volumes", probability) else 0
-        return reports.mounts(" ".join(self.random.sample(CLAIMS, count)))
+        return reports.mounts(*self.random.sample(CLAIMS, count))
 
     def _change_claim(self):
         choose = self.random.choice
@@ -141,7 +141,9 @@ class CrowdedWorld(World):
         for target in self._pick(each for each in self.clusters if each != source):
             cluster = target if state in {ClaimState.HELD, ClaimState.REMOTE} else ""
             if self.random.random() < 0.7:
-                self.capacity(source, reports.claim(name, state, cluster, namespace=space))
+                self.capacity(
+                    source, reports.claim(name, state, cluster, source=source, namespace=space)
+                )
             fields = {"namespace": space, "source": source, "affinity": self._draw_affinity()}
             guest = reports.guest(name, choose(list(GuestState)), **fields)
             self.capacity(target, choose([guest, guest, reports.gone(guest)]))

@@ -12,7 +12,7 @@ from tests.support.volume_reports import claim, consent, gone, guest, profile
     ("report", "subject", "rest"),
     [
         (claim("data", ClaimState.HELD, "c2"), "claim default/data", "(1Gi) is held for c2"),
-        (guest(), "guest claim default/mcs-data", "(1Gi) for claim data of c1 is used"),
+        (guest(), "guest claim default/mcs-c1-data", "(1Gi) for claim data of c1 is used"),
         (consent("c2", "c3"), "storage consent of namespace default", "covers c2, c3"),
         (profile("fast"), "StorageClass fast", "provisions volumes for the first pod"),
     ],

@@ -1,6 +1,7 @@
 """A new claim follows its first pod, and later pods run where its volume is."""
 
 import pytest
+from msgspec.structs import replace
 
 from mcs.events.constraints import HOSTNAME_LABEL, Constraints, Dependency
 from mcs.events.decisions import Excluded, Exclusion, PlacementRestated, PolicyActivated
@@ -133,7 +134,7 @@ def test_a_remote_claim_needs_no_consent_and_ignores_shared_storage():
     [
         ("c2", gone(guest()), "missing or was replaced"),
         ("c2", guest(uid="other"), "missing or was replaced"),
-        ("c2", guest(source="c3"), "missing or was replaced"),
+        ("c2", replace(guest(), value=guest(source="c3").value), "missing or was replaced"),
         ("c1", claim("data", ClaimState.REMOTE, "c2", problem="it is lost"), "it is lost"),
     ],
 )
@@ -265,7 +266,7 @@ def test_a_pod_books_only_nodes_that_can_mount_its_volume(state, label):
 def test_the_verdict_names_a_volume_whose_affinity_contradicts_the_pod():
     world = VolumeWorld(0, 0)
     add_zones(world, "c2")
-    world.store_in("c2", affinity=only_on("zone", "b", "c"))
+    world.store_in("c2", affinity=only_on("zone", "b") + only_on("zone", "c"))
     world.mount("a", constraints=Constraints(affinity=only_on("zone", "a")))
     assert world.place() == {}
     assert world.reasons["a"]["c2"].detail == "of the pod, or of the volume for claim default/data"
@@ -275,7 +276,7 @@ def test_many_volumes_with_many_terms_do_not_multiply_without_limit():
     world, names = VolumeWorld(0, 0), [f"v{number}" for number in range(30)]
     add_zones(world, "c2")
     for name in names:
-        world.store_in("c2", name, affinity=only_on("zone", *"bcdefg"))
+        world.store_in("c2", name, affinity=tuple(only_on("zone", z)[0] for z in "bcdefg"))
     world.mount("a", " ".join(names))
     assert world.place() == {"a": "c2"}
 

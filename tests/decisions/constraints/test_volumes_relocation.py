@@ -116,7 +116,7 @@ def test_each_member_of_an_inferred_group_runs_where_its_volume_is(may_stay):
 @pytest.mark.parametrize(("claims", "withdrawn"), [("", ["b"]), ("data", [])])
 def test_a_partly_started_gang_restarts_elsewhere_only_if_no_volume_is_used(claims, withdrawn):
     world = VolumeWorld(4, 9)
-    world.create("a", "job", size=2, dependencies=mounts(claims))
+    world.create("a", "job", size=2, dependencies=mounts(*claims.split()))
     world.create("b", "job", size=2, dependencies=mounts("logs"))
     assert world.place() == all_in("c2", "a b")
     world.hold("c2", "logs")
@@ -137,7 +137,9 @@ def test_a_partly_started_gang_is_not_evicted_from_its_data():
 def lose_room(claims, kind, **changes):
     """Return a world in which a runs in c2, where its group has no room for b."""
     world = VolumeWorld(0, 1, 0)
-    world.create("a", dependencies=mounts(claims), size=1, owner="StatefulSet/a", group=kind)
+    world.create(
+        "a", dependencies=mounts(*claims.split()), size=1, owner="StatefulSet/a", group=kind
+    )
     world.place()
     world.report("a")
     world.capacity("c3", node())

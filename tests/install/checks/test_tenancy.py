@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.installation_facts import joined, problems
 from tests.support.observed_objects import rule
-from tests.support.stored_claims import storage_class
+from tests.support.volume_reports import profile
 
 
 @pytest.mark.parametrize(
@@ -19,7 +19,7 @@ from tests.support.stored_claims import storage_class
 )
 def test_a_mistake_in_the_policy_is_reported(entry, text, is_warning):
     world = joined()
-    world.capacity("c1", entry, storage_class("fast"))
+    world.capacity("c1", entry, profile("fast"))
 
     problem = problems(world)["tenancy-policy"]
 

@@ -8,7 +8,7 @@ from mcs.query.ask import discover_pods, simulate_pods
 from mcs.query.listings.claims import list_claims
 from tests.log_builder import GIB, World, node
 from tests.planning.ask.manifests import ELECT, GPU, deployment, job, manifest, submit
-from tests.support.stored_claims import consent, offer_storage, storage_class, store
+from tests.support.volume_reports import consent, offer_storage, profile, store
 
 SPEC = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}}
 TEMPLATES = {"volumeClaimTemplates": [{"metadata": {"name": "v"}, "spec": SPEC}]}
@@ -18,7 +18,7 @@ USES_CLAIM = {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "
 def create_world(*, allowed=True, offered=True, **rule):
     """Return a federation in which only c2 has many CPUs, and only c3 has a GPU."""
     world = World()
-    world.join("c1", node(), storage_class("standard", is_default=True))
+    world.join("c1", node(), profile())
     world.join("c2", node(cpu=16000))
     world.join("c3", node(more={GPU: 1}))
     if allowed:
@@ -64,7 +64,7 @@ def test_the_answer_says_why_a_claim_stays_in_its_source(settings, spec, reason)
 
 def test_an_immediate_default_class_keeps_a_claim_in_its_source():
     world = create_world()
-    world.capacity("c1", storage_class("standard", is_default=True, is_immediate=True))
+    world.capacity("c1", profile(is_immediate=True))
 
     assert "Immediate" in ask(world, pvc(), job(spec=USES_CLAIM))[0]["text"]
 

@@ -6,7 +6,7 @@ from mcs.events import subjects
 from mcs.events.observations import OperatorAction
 from mcs.query.listings.claims import ClaimRow, list_claims
 from tests.log_builder import GIB, World, node
-from tests.support.stored_claims import claim, guest, lose, only_on, report, store
+from tests.support.volume_reports import claim, guest, lose, only_on, report, store
 
 
 @pytest.fixture
@@ -32,7 +32,7 @@ def test_a_remote_claim_has_the_capacity_class_and_zone_of_its_guest_claim(world
             status="Remote",
             cluster="c2",
             size=2 * GIB,
-            storage_class="fast",
+            storage_class="standard",
             topology="zone=a|b",
             guest="mcs-c1-data",
         )

@@ -7,7 +7,7 @@ from mcs.query.listings.pods import list_pods
 from mcs.query.pods.references import PodOrWorkload
 from mcs.query.why.answers import answer_in_namespace
 from tests.log_builder import World, node, pod, proxy
-from tests.support.stored_claims import claim, consent, lose, mounts, offer_storage, only_on, store
+from tests.support.volume_reports import claim, consent, lose, mounts, offer_storage, only_on, store
 
 
 @pytest.fixture
