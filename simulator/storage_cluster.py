@@ -1,4 +1,4 @@
-"""A simulated cluster that provisions volumes, and consents to store data in both directions."""
+"""A simulated cluster that provisions volumes, and shares storage with all other clusters."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ from simulator.cluster_plan import ClusterPlan
 from simulator.clusters import NAMESPACE, SimulatedCluster
 
 RETAINING_CLASS: Final = "retaining"
-"""A class whose policy is Retain only in c1, so that no target hides a wrong deletion."""
+"""A StorageClass with the policy Retain in c1, and Delete in the other clusters.
+
+If mcs wrongly deletes a guest claim, the disk is therefore destroyed, which the checks detect.
+"""
 IMMEDIATE_CLASS: Final = "immediate"
 
 

@@ -137,7 +137,7 @@ class _VolumesGenerator:
         self._targets = [cluster.name for cluster in self.clusters if "target" in cluster.roles]
 
     def draw_time_s(self) -> float:
-        """Draw a time around the hold of a claim, the start of its first pod, or any later step."""
+        """Draw a time, preferring the moments when a claim is held and its first pod starts."""
         low_s, high_s = self._random.choice(((0, 0.15), (0.9, 1.4), (0, 4), (0, 15), (0, 15)))
         return round(_FIRST_PODS_S + self._random.uniform(low_s, high_s), 3)
 
@@ -194,7 +194,7 @@ class _VolumesGenerator:
         )
 
     def draw_failed_start(self) -> Iterator[Operation]:
-        """Yield failures of the first pods in other clusters, which end around their withdrawal."""
+        """Yield temporary start failures in the targets, so that starts race with withdrawals."""
         random, at_s = self._random, _FIRST_PODS_S
         for cluster in self._names[1:]:
             for_s = round(random.choice((random.uniform(2, 5), random.uniform(5, 20))), 2)

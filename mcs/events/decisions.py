@@ -41,9 +41,10 @@ class Exclusion(StrEnum):
         TARGET_NOT_ALLOWED: The pod's namespace names its targets, and this cluster is not among
             them. The detail is the command that adds the cluster.
         NO_RELAY: The pod would use its source's Services or identity, but the cluster has no relay.
-        VOLUME_ELSEWHERE: A claim of the pod belongs to another cluster. The detail names each claim
-            that has followed a pod, and its cluster.
-        VOLUME_PENDING: The same, but no pod has started with the claim, so it can still move.
+        VOLUME_ELSEWHERE: A claim of the pod belongs to another cluster. The detail names the pod's
+            claims and their clusters.
+        VOLUME_PENDING: A claim of the pod is getting its volume in another cluster. No pod has
+            used the volume yet, so the claim can still move.
         VOLUME_UNAVAILABLE: No pod can mount a claim now. The detail names the claim and the cause.
         STORAGE_NOT_ALLOWED: The pod's namespace does not let the cluster store a new claim. The
             detail is the command that allows it.
@@ -302,7 +303,7 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
         prefers_node: Whether the target's kube-scheduler should prefer `node` to other nodes.
         avoids: The target's nodes that are reserved for other pods, and that this pod must not use.
         claims: The names of the pod's claims for which the delegate mounts a guest claim.
-        claim_uids: The UIDs of those claims in the source, as far as they were reported.
+        claim_uids: The UIDs of those claims in the source. Unknown UIDs are omitted.
     """
 
     digest: str

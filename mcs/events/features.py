@@ -47,7 +47,8 @@ class SchemaFeatures(NamedTuple):
         inferred_rollouts: Outdated members do not keep an inferred group from starting.
         revoked_reservations: The revocation of a placement ends its pod's earlier reservation.
         volumes: A new claim follows its first pod, and a pod runs where its volumes are.
-        unrecorded_bindings: A pod that its source has bound uses capacity even without a placement.
+        unrecorded_bindings: A local pod counts toward its node's usage as soon as kube-scheduler
+            binds it, even if mcs has not placed the pod.
     """
 
     delayed_delegates: Annotated[bool, 2]

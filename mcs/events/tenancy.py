@@ -50,7 +50,7 @@ class ReportedSourceRule(EventPart, frozen=True, kw_only=True):
         node_pools: The only node pools that may scale up for the source, or None for any.
         problem: The reason why the rule is invalid. The source may then run no pods.
         storage_classes: The StorageClasses in which the target stores new claims of the source.
-        storage_limit: The most bytes that all those claims may request, or None for no limit.
+        storage_limit: The maximum total size of the source's claims in bytes, or None if unlimited.
     """
 
     patterns: Patterns = ()

@@ -1,6 +1,6 @@
 """The form in which agents report claims, volumes and the consent to store data.
 
-All reports are `ObjectObserved` events whose value is JSON, so every scheduler can store them:
+All reports are `ObjectObserved` events with a JSON value, which even older schedulers can store:
 
     kind             reporter   namespace             name          value
     SourceClaim      source     `<namespace>/<name>`  the claim     `ReportedClaim`
@@ -9,7 +9,8 @@ All reports are `ObjectObserved` events whose value is JSON, so every scheduler 
     StorageProfile   both                             a class       `StorageProfile`
 
 A *guest claim* is the claim in a target that holds the data for a claim of a source. Each claim is
-reported under its own `namespace` value, so that its changes wake only the pods that mount it.
+reported under its own `namespace` value, so that a change to the claim makes the scheduler retry
+only the pods that mount it.
 """
 
 from __future__ import annotations
@@ -55,7 +56,7 @@ class GuestState(StrEnum):
 
     Attributes:
         CREATED: No delegate may mount the claim yet.
-        OPEN: Delegates may mount the claim, because the source holds its own claim.
+        OPEN: Delegates may mount the claim, because the source has blocked local provisioning.
         USED: A container has started with the volume, or may have started.
         ABANDONED: No container has started with the volume, and none ever will.
     """
@@ -78,8 +79,8 @@ class ReportedClaim(EventPart, frozen=True, kw_only=True):
         guest: The name of the guest claim in that target.
         guest_uid: The UID of the guest claim. A claim with another UID does not have the data.
         affinity: The nodes that can mount the volume of a local claim, or None for all nodes.
-        problem: The reason why a local claim without a volume cannot follow its pod, or why no pod
-            can mount a remote claim.
+        problem: For an unbound local claim, the reason why its volume must be in the source. For a
+            remote claim, the reason why no pod can mount it.
     """
 
     state: ClaimState

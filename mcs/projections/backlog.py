@@ -423,7 +423,11 @@ def _copy_member_details(previous: Proxy, proxy: Proxy) -> None:
 
 
 def _copy_claims(previous: Proxy, proxy: Proxy) -> None:
-    """Keep the claims of a local pod, which still pins them although its report omits them."""
+    """Copy a pod's claims from its previous record.
+
+    Agents omit the claims when they report a local pod. The scheduler still needs the claims, to
+    keep the other pods that mount them in the same cluster.
+    """
     proxy.needs = tuple(each for each in previous.needs if each.kind == CLAIM)
 
 

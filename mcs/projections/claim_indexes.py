@@ -1,6 +1,6 @@
 """Indexes of the pods that mount each claim, and of the storage that guest claims request.
 
-Both are derived from other tables, so they are neither hashed nor stored in snapshots.
+Both indexes are derived from other tables, so they are neither hashed nor stored in snapshots.
 """
 
 from __future__ import annotations
@@ -35,7 +35,13 @@ def list_claim_keys(pod: Proxy | EquivalenceKey) -> list[ClaimKey]:
 
 
 class ClaimUse(NamedTuple):
-    """The properties of a live placement that determine whether its claims can still move."""
+    """The state of a placed pod that mounts a claim.
+
+    Attributes:
+        cluster: The cluster in which the pod is placed.
+        is_immovable: Whether it is too late to withdraw the pod, usually because it has started.
+        is_wanted: Whether the pod should still run in that cluster.
+    """
 
     cluster: str
     is_immovable: bool
@@ -43,14 +49,14 @@ class ClaimUse(NamedTuple):
 
 
 class ClaimUsers:
-    """The live placements that mount each claim of a source, or its guest claim.
+    """An index of the placed pods that mount each PersistentVolumeClaim.
 
     Attributes:
-        keys: The claims of each proxy that has any, by UID.
+        keys: The claims that each pod mounts, by pod UID. Pods without claims are omitted.
         by_claim: The UIDs of the placed pods, by claim and by the state of their placement.
         starting: The claims of each placed pod that has not started, by source, target and UID.
-        changes: The number of changes of `by_claim`, by the scope of the claim.
-        departures: How often a pod has left `starting`, by target.
+        changes: A counter for each claim that increases when its entry in `by_claim` changes.
+        departures: A counter for each target that increases when a pod is removed from `starting`.
     """
 
     def __init__(self) -> None:
@@ -67,9 +73,10 @@ class ClaimUsers:
             self.keys[proxy.uid] = list(dict.fromkeys(keys))
 
     def update(self, proxy: Proxy, live: Placement | None) -> None:
-        """Update the index after a proxy in `keys`, or its live placement, has changed."""
+        """Update the index after a change to a pod that mounts claims, or to its placement."""
         uid, entry = proxy.uid, None
-        # A pod that is gone does not protect its claims, so their names may belong to new claims.
+        # Once a pod is gone, its claims can be deleted and recreated under the same names. Forget
+        # the pod, so that it does not tie the new claims to its cluster.
         if proxy.gone or not self.keys[uid]:
             del self.keys[uid]
         elif live is not None:
@@ -112,7 +119,8 @@ class GuestTotals:
 
     Attributes:
         sizes: The requested bytes, by source and target.
-        unused: The number of guest claims that await their first pod, by source claim and target.
+        unused: The number of guest claims that no pod has used yet. The key is the claim in the
+            source and the name of the target.
     """
 
     def __init__(self) -> None:
@@ -121,7 +129,7 @@ class GuestTotals:
         self._guests: dict[tuple[str, str], ReportedGuestClaim] = {}
 
     def update(self, target: str, scope: str, value: str | None) -> None:
-        """Replace the report of a guest claim. `value` is None if the guest claim is gone."""
+        """Update the totals from a guest claim's report. `value` is None after its deletion."""
         if (before := self._guests.pop((target, scope), None)) is not None:
             self._count(target, scope, before, -1)
         if (guest := parse_report(value, ReportedGuestClaim)) is not None:

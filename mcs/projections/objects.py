@@ -61,7 +61,8 @@ class ReferencedObjects:
     """The objects that delegates can refer to, by cluster and namespace.
 
     `version` increases whenever an object is added, changed or removed. `changes` counts the same
-    changes for each namespace. A reported claim has a namespace of its own (see `events.volumes`).
+    changes for each namespace. Each claim is stored under the pseudo-namespace
+    `<namespace>/<name>`, so that its changes are counted separately.
     """
 
     def __init__(self) -> None:

@@ -92,7 +92,7 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         is_revoked: Whether the placement has ended because the target never got the manifest. The
             stage stays `DECIDED` until the target confirms that it has given up.
         claims: The names of the pod's claims for which the delegate mounts a guest claim.
-        claim_uids: The UIDs of those claims in the source, as far as they were reported.
+        claim_uids: The UIDs of those claims in the source. Unknown UIDs are omitted.
     """
 
     id: str

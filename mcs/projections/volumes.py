@@ -56,7 +56,7 @@ def list_claims(state: ProjectionTables, source: str) -> dict[ClaimKey, Reported
 
 
 def list_guests(state: ProjectionTables, target: str) -> dict[ClaimKey, ReportedGuestClaim]:
-    """Return all guest claims of a target, sorted by their own namespace and name."""
+    """Return all guest claims of a target, sorted by namespace and name."""
     return dict(_list_reports(state, target, GUEST_CLAIM, ReportedGuestClaim))
 
 
@@ -79,7 +79,7 @@ def list_storage_profiles(state: ProjectionTables, cluster: str) -> dict[str, St
 def list_following_claims(
     state: ProjectionTables, pod: Proxy | EquivalenceKey
 ) -> dict[ClaimKey, ReportedClaim]:
-    """Return the claims of a pod that have followed their first pod to a target, or may do so."""
+    """Return the claims of a pod whose volumes are in a target, or may be created in a target."""
     return {
         key: claim
         for key in (list_claim_keys(pod) if state.features.volumes else ())
@@ -88,7 +88,7 @@ def list_following_claims(
 
 
 def is_claim_settled(state: ProjectionTables, key: ClaimKey, claim: ReportedClaim) -> bool:
-    """Return whether the reports show that a claim stays in its target for good."""
+    """Return whether a claim may have data in a target, so that it can never change clusters."""
     if claim.state is not ClaimState.HELD:
         return claim.state is ClaimState.REMOTE
     guest = find_guest(state, key, claim)
@@ -96,7 +96,7 @@ def is_claim_settled(state: ProjectionTables, key: ClaimKey, claim: ReportedClai
 
 
 def has_deleted_claim(state: ProjectionTables, placement: Placement) -> bool:
-    """Return whether a claim of a placement has been deleted or recreated since the decision."""
+    """Return whether any claim of a pod was deleted or recreated after the pod was placed."""
     keys = (ClaimKey(placement.source, placement.namespace, name) for name in placement.claims)
     current = {claim.uid for key in keys if (claim := get_claim(state, key))}
     return not current.issuperset(placement.claim_uids)
@@ -107,7 +107,8 @@ def _is_following(state: ProjectionTables, key: ClaimKey, claim: ReportedClaim) 
         return claim.state is not ClaimState.LOCAL
     if not get_storage_targets(state, key.cluster, key.namespace):
         return False
-    # A label for shared storage says that the data exists already, so a new volume would fork it.
+    # If a target has labeled a claim of the same name as shared storage, the data already exists.
+    # A new volume would give some pods a separate, empty copy.
     shared = (
         state.objects.get_allowed_sources(cluster, CLAIM, key.name, key.namespace)
         for cluster in state.objects.clusters

@@ -132,7 +132,7 @@ class KubeScheduler:
             elif best is None:
                 await self._mark_unschedulable(pod, reasons, await self._preempt(pod))
             elif self._volumes is not None and self._volumes.has_unbound_claims(pod):
-                # The pod keeps its place on the node while its volumes are provisioned.
+                # Reserve the pod's resources on the node while its volumes are provisioned.
                 self._bound[pod.metadata.uid] = best[-1]
                 group.create_task(self._bind_with_volumes(pod, best[-1], self._volumes))
             else:
@@ -153,7 +153,8 @@ class KubeScheduler:
                 await self._bind(pod, node)
                 return
             await self._mark_error(pod, f'running PreBind plugin "VolumeBinding": {error}')
-        # An entry without a node frees the pod's place, but keeps the pod out of the queue.
+        # The binding has failed. An empty node name releases the reserved resources, and keeps the
+        # pod from being scheduled again until its back-off ends.
         self._bound[pod.metadata.uid] = ""
         self._changed.set()
         await self._clock.sleep(VOLUME_BACKOFF_S)

@@ -35,7 +35,7 @@ _MEBIBYTE: Final = 2**20
 
 @dataclass(eq=False)
 class Dataset:
-    """The data of a claim. A claim that is bound to a retained volume continues its dataset.
+    """The data of a claim. If a new claim reuses a retained volume, both share one dataset.
 
     Attributes:
         cluster: The source cluster.
@@ -64,7 +64,7 @@ class Dataset:
 class DatasetChecker:
     """A checker of every start of a pod and every deletion of a disk.
 
-    It adds the mechanisms that a run reaches to `reached`.
+    For the coverage report, it adds a description of each situation that occurs to `reached`.
     """
 
     def __init__(

@@ -44,7 +44,7 @@ async def send(request: Callable[[], Awaitable[object]]) -> bool:
 async def set_trouble(
     world: World, cluster: ClusterWithStorage, trouble: StorageTrouble, *, is_active: bool
 ) -> None:
-    """Begin or end a trouble in a cluster."""
+    """Switch a storage problem, such as a failing provisioner, on or off in a cluster."""
     provisioner = cluster.storage.provisioner
     match trouble:
         case StorageTrouble.FAILING_PROVISIONER | StorageTrouble.RESCHEDULING_PROVISIONER:
@@ -66,7 +66,7 @@ async def set_trouble(
 
 
 async def interrupt_agent(world: World, item: InterruptAgent, fault_phase: FaultPhase) -> None:
-    """Kill or pause the leading agent of a cluster before the planned write gets its response."""
+    """Kill or pause a cluster's leading agent after `item.writes` writes to claims and volumes."""
     remaining, is_due = item.writes, asyncio.Event()
 
     def count(_cluster: str, request: Request) -> None:

@@ -108,7 +108,7 @@ class VolumeOutcomes:
         )
 
     def list_leftovers(self) -> Iterator[str]:
-        """Yield what mcs has yet to do to claims and volumes after all pods are gone."""
+        """Describe each cleanup, binding or expansion that is still due after all pods are gone."""
         bound = []
         for source, claim, dataset in self.list_claims(guests=False):
             is_bound = claim["status"]["phase"] == "Bound"

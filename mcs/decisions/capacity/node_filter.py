@@ -203,10 +203,10 @@ def add_required_affinity_term(constraints: Constraints, term: NodeSelectorTerm)
 def intersect_required_affinity(
     constraints: Constraints, terms: Sequence[NodeSelectorTerm]
 ) -> Constraints:
-    """Return the constraints for the nodes that also match one of `terms`.
+    """Return `constraints` with the added requirement that a node matches one of `terms`.
 
-    The number of terms multiplies with each call. If it would become too large, the constraints
-    stay as they are, and only the target's kube-scheduler applies `terms`.
+    The result has a term for each pair of an existing term and a new term. If there are too many
+    pairs, `constraints` is returned unchanged. The target's kube-scheduler still enforces `terms`.
     """
     if len(terms) > 1 and len(terms) * len(constraints.affinity or ()) > _MAX_COMBINED_TERMS:
         return constraints

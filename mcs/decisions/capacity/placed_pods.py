@@ -79,10 +79,12 @@ class PlacedPods:
 
 
 def book_unrecorded_bindings(state: State, columns: CapacityColumns) -> dict[int, list[Resources]]:
-    """Book the pods that their source has bound, but that the inventory does not count yet.
+    """Book capacity for local pods that have a node, but are missing from that node's usage.
+
+    This happens if the source's kube-scheduler binds a waiting pod before mcs has placed the pod.
 
     Returns:
-        The booked requests, by the row of the node.
+        The booked requests, keyed by the node's row number in `columns`.
     """
     booked: dict[int, list[Resources]] = {}
     for uid in sorted(state.backlog.bound_locally) if state.features.unrecorded_bindings else ():

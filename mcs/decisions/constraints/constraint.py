@@ -121,15 +121,16 @@ class Constraint:
         return pods
 
     def find_required_cluster(self, pods: EquivalenceClass) -> str:
-        """Return the cluster to which the rule binds the pods for good, or "".
+        """Return the only cluster in which the pods can ever run, or "" if they can move.
 
-        A stuck pod stays in that cluster, and a member of an inferred group goes there even if its
-        group runs elsewhere. The rule must still exclude the other clusters itself.
+        An example is the cluster that stores the pods' data. mcs never withdraws a stuck pod from
+        that cluster. A member of an inferred group runs there even if its group runs elsewhere.
+        This method excludes no cluster, so the rule must also implement `find_exclusion`.
         """
         return ""
 
     def list_tied_pods(self, placements: Sequence[Placement]) -> Iterable[str]:
-        """Return the UIDs of the placed pods without which these pods cannot leave their target."""
+        """Return the UIDs of the pods that must move too if these pods leave their target."""
         return ()
 
     def adapt(self, pods: EquivalenceClass, cluster: str) -> EquivalenceClass:

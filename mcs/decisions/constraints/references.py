@@ -163,7 +163,7 @@ def requires_source_cluster(state: State, pods: EquivalenceKey) -> bool:
 
 
 def _list_needs(state: State, pods: EquivalenceKey) -> tuple[Dependency, ...]:
-    """Return the objects that the pods need, except the claims that `volumes` is in charge of."""
+    """Return the objects that the pods need, except claims that `VolumeConstraint` checks."""
     following = {key.name for key in list_following_claims(state, pods)}
     return tuple(each for each in pods.needs if each.kind != CLAIM or each.name not in following)
 
@@ -171,7 +171,7 @@ def _list_needs(state: State, pods: EquivalenceKey) -> tuple[Dependency, ...]:
 def _add_claim_problem(
     state: State, excluded: Excluded, needed: Dependency, pods: EquivalenceKey
 ) -> Excluded:
-    """Add the reason why a claim cannot follow its pod, if the source has reported one."""
+    """Extend a verdict with the reported reason why a claim must stay in its source cluster."""
     if needed.kind != CLAIM or not state.features.volumes:
         return excluded
     claim = get_claim(state, ClaimKey(pods.source, pods.namespace, needed.name))

@@ -1,19 +1,21 @@
 """Runs each pod where its volumes are, or where they may be provisioned.
 
-    claim     clusters                                           nodes
-    --------  -------------------------------------------------  ---------------------------------
-    new       the cluster of its placed pods, or else its        those that its StorageClass allows
-              source and the targets that may store it
-    held      the target for which it is held                    those that can mount its volume
-    remote    the target that has its volume                     the same
-    local     see `references`                                   the same
+The state of a PersistentVolumeClaim determines the clusters in which its pods may run:
 
-A claim is *settled* once a pod has started with it. Until then, its stuck pods can leave their
-cluster together, after which the agents make the claim new again. The location of a settled claim
-is therefore an exclusion, while the location of any other claim depends on the bookings.
+- A new claim has no volume. Its first pod may run in the source, or in any target that may store
+  the claim. Further pods must join the first pod.
+- A held or remote claim has a guest claim in one target, so its pods must run in that target.
+- A local claim has its volume in the source. The module `references` chooses its pods' clusters.
 
-The agents prevent a second volume even if the reports are outdated. The details of all verdicts are
-stored in decisions, so they must not be reworded.
+Within a cluster, a pod needs a node that matches the node affinity of its volume. If the volume
+does not exist yet, the node must match the allowed topologies of the StorageClass.
+
+A claim is *settled* once a pod has started with it. Its volume may then contain data, so the claim
+never changes clusters again. If all pods of an *unsettled* claim are stuck, they can leave their
+target together. The agents then delete the empty volume, and the claim is new again.
+
+Data safety does not depend on this module, because the agents refuse to create a second volume for
+a claim. Do not reword the `detail` texts of verdicts, which are stored in the event log.
 """
 
 from __future__ import annotations
@@ -74,9 +76,10 @@ class VolumeConstraint(Constraint):
         super().__init__(fleet)
         self._users = self.state.backlog.claim_users
         self._claims: dict[EquivalenceClass, dict[ClaimKey, ReportedClaim]] = {}
-        # The pods that this cycle has booked, by claim and cluster. Hidden pods count as negative.
+        # The number of pods that this cycle has booked, by claim and cluster. The number can be
+        # negative, because `Evaluator.ignore_placed` subtracts the pods that are about to move.
         self._booked: dict[ClaimKey, Counter[str]] = {}
-        # The bytes of the claims that those pods bring to a target, by source and target.
+        # The total size of the new volumes that the booked pods need, by source and target.
         self._booked_bytes: dict[tuple[str, str], int] = defaultdict(int)
         self._stages: dict[tuple[EquivalenceClass, frozenset[str]], EquivalenceClass] = {}
 
@@ -85,13 +88,14 @@ class VolumeConstraint(Constraint):
         return bool(pods.key.needs and list_claim_keys(pods.key)) and self.state.features.volumes
 
     def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
-        """Return the properties that identify the claims."""
+        """Return a cache key that is equal for pods that mount the same claims."""
         return pods.source, pods.namespace, pods.needs
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
-        """Return hints for the claims, for shared storage, and for the limits that matter."""
+        """Return hints that retry the pods when their claims, namespace or storage usage change."""
         key = pods.key
-        # The result for a group or a topology rule can depend on a limit that one pod stays within.
+        # A group or a set of spread replicas can exceed a storage limit although each pod alone is
+        # within the limit. For such pods, watch the usage in every target that has a limit.
         is_sensitive = key.group or pods.constraints.topology
         limited = self._list_limits(pods) if is_sensitive else self._check_limits(pods)
         return (
@@ -101,7 +105,7 @@ class VolumeConstraint(Constraint):
         )
 
     def list_booking_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
-        """Return the hints for the claims that a placement can pin."""
+        """Return a hint for each claim whose cluster is chosen by placing one of these pods."""
         return [Hint(_describe_claim, (key,)) for key in self._list_unsettled(pods)]
 
     # -- Clusters --------------------------------------------------------------------------------
@@ -121,12 +125,12 @@ class VolumeConstraint(Constraint):
         return next(filter(None, exclusions), None)
 
     def find_required_cluster(self, pods: EquivalenceClass) -> str:
-        """Return the cluster of the first settled claim, or ""."""
+        """Return the cluster that already stores data of these pods, or ""."""
         clusters = (self._find_settled_cluster(*each) for each in self._list_claims(pods).items())
         return next(filter(None, clusters), "")
 
     def list_stages(self, pods: EquivalenceClass) -> Iterable[EquivalenceClass]:
-        """Return the pods without the clusters that holds, placements and limits rule out."""
+        """Restrict the pods to the clusters that their claims and the storage limits allow."""
         if not (closed := frozenset(self._list_closed(pods))):
             return (pods,)
         # Equal variants must share one object, because other caches compare classes by identity.
@@ -135,7 +139,10 @@ class VolumeConstraint(Constraint):
         return (self._stages[pods, closed],)
 
     def count_allowed(self, pods: EquivalenceClass) -> Column | None:
-        """Close the same clusters as `list_stages`, also between two members of a group."""
+        """Return 0 for each cluster that the claims rule out, and no limit for other clusters.
+
+        Unlike `list_stages`, this method is called again after each member of a group is booked.
+        """
         if not (closed := self._list_closed(pods)):
             return None
         return np.array([0 if name in closed else MAX_REPLICAS for name in self.fleet.clusters])
@@ -147,8 +154,9 @@ class VolumeConstraint(Constraint):
         allowed = self.fleet.list_allowed_clusters(pods)
         for name in () if pods.key.problem else verdicts.keys() & self.fleet.clusters:
             verdict = verdicts[name]
-            # The location replaces other reasons, because their remedies would not help. A cordon
-            # stays visible, because an agent obeys it even while no scheduler is active.
+            # If a claim is in another cluster, report that instead of any other reason, because
+            # fixing the other reason would not help. Keep the verdict for a cordon, because the
+            # source's agent relies on that verdict while no scheduler is active.
             is_elsewhere = any(each != name for each in locations.values())
             if name in closed and (name in allowed or (is_elsewhere and verdict not in _CORDONS)):
                 changed[name] = closed[name]
@@ -247,11 +255,11 @@ class VolumeConstraint(Constraint):
         self._count_booking(booking, 1)
 
     def unbook(self, booking: PodBooking) -> None:
-        """Stop counting a pod. A claim that is not settled is free once its last pod has left."""
+        """Undo `book`. An unused claim may go to any cluster again once its last pod has left."""
         self._count_booking(booking, -1)
 
     def list_tied_pods(self, placements: Sequence[Placement]) -> Iterable[str]:
-        """Return the pods that share an unsettled claim with these pods in the same cluster."""
+        """Return the UIDs of the pods in the same target that share a still unused claim."""
         proxies = self.state.backlog.proxies
         claims = {
             (key, each.target): claim
@@ -289,7 +297,7 @@ class VolumeConstraint(Constraint):
         return {key: claim for key, claim in claims if not self._find_settled_cluster(key, claim)}
 
     def _locate_claims(self, pods: EquivalenceClass) -> dict[ClaimKey, str]:
-        """Return the cluster of each claim that is not free to follow the next pod."""
+        """Return the cluster of each claim that already has a guest claim or a placed pod."""
         claims = self._list_claims(pods).items()
         return {key: cluster for key, claim in claims if (cluster := self._locate(key, claim))}
 
@@ -305,11 +313,12 @@ class VolumeConstraint(Constraint):
         return min((name for name, count in counts.items() if count > 0), default="")
 
     def _list_closed(self, pods: EquivalenceClass) -> dict[str, Excluded]:
-        """Return the clusters that are closed to the pods, given the bookings so far."""
+        """Return the clusters that claims or storage limits rule out, each with the reason."""
         closed, locations = self._check_limits(pods), self._locate_claims(pods)
         unsettled = self._list_unsettled(pods)
         for key, cluster in locations.items():
-            # A pod that returned before the others have left would keep the claim there forever.
+            # A target releases an unused claim only after all of the claim's pods have left. Do not
+            # send a withdrawn pod back in the meantime, or the claim would never be released.
             has_failed = key in unsettled and cluster in pods.original.key.tried
             if has_failed and not self._is_wanted(key, cluster):
                 closed[cluster] = _exclude_as_unavailable(key, _RELEASING)
@@ -350,7 +359,7 @@ class VolumeConstraint(Constraint):
         return exceeded
 
     def _is_charged(self, key: ClaimKey, claim: ReportedClaim, target: str) -> bool:
-        """Return whether `_measure_usage` includes a claim."""
+        """Return whether a claim counted toward a target's storage limit before this cycle."""
         is_placed = any(use.cluster == target for use in self._users.by_claim.get(key, ()))
         return is_placed or _has_guest(self.state, key, claim, target)
 
@@ -362,9 +371,10 @@ def _has_guest(state: State, key: ClaimKey, claim: ReportedClaim, target: str) -
 
 
 def _measure_usage(fleet: FleetView, source: str, target: str) -> tuple[int, int]:
-    """Return the bytes that a source uses in a target, and a counter of the pods that have left.
+    """Return the bytes of storage that a source uses in a target, and a change counter.
 
-    The counter reveals a placement that began and ended between two cycles.
+    A short-lived placement can raise the usage and lower it again before the next cycle. The
+    counter still changes in that case, so the pods that exceeded the limit are retried.
     """
     state, users = fleet.state, fleet.state.backlog.claim_users
     starting = {key for keys in users.starting.get((source, target), {}).values() for key in keys}
@@ -377,7 +387,7 @@ def _measure_usage(fleet: FleetView, source: str, target: str) -> tuple[int, int
 
 
 def _describe_claim(fleet: FleetView, key: ClaimKey) -> object:
-    """Return a value that changes with a claim, its guest claim, and the pods that pin it."""
+    """Return a value for detecting changes to a claim, its guest claim or its placed pods."""
     state, claim = fleet.state, get_claim(fleet.state, key)
     guest = find_guest(state, key, claim) if claim and claim.guest else None
     is_open = claim is not None and claim.state in {ClaimState.NEW, ClaimState.HELD}
@@ -387,7 +397,7 @@ def _describe_claim(fleet: FleetView, key: ClaimKey) -> object:
 def _check_locations(
     locations: Mapping[ClaimKey, str], cluster: str, unsettled: Collection[ClaimKey] = ()
 ) -> Excluded | None:
-    """Exclude a cluster unless all claims are there."""
+    """Return a verdict that excludes `cluster` if any claim is in another cluster, or else None."""
     if not (absent := [key for key, name in locations.items() if name != cluster]):
         return None
     can_move = all(key in unsettled for key in absent)

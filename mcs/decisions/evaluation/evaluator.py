@@ -92,7 +92,7 @@ class Evaluator:
         clusters: The names of the targets, sorted.
         silent: The targets that have missed heartbeats, but are not excluded as lost or stopped.
             They get a pod of another cluster only if it fits nowhere else.
-        unrecorded: The requests of the bound pods that the inventory lacks, by the row of the node.
+        unrecorded: The requests of local pods that their node's usage omits so far, by node row.
         queue: The order of the waiting pods.
         limits: The constraint that applies the resource limits of each source. It is exposed
             because reservations also count against these limits.
@@ -151,12 +151,12 @@ class Evaluator:
         return self._rules[pods].clusters.names
 
     def find_required_cluster(self, pods: EquivalenceClass) -> str:
-        """Return the cluster to which a constraint binds the pods for good, or ""."""
+        """Return the only cluster in which the pods can ever run, or "" if they can move."""
         clusters = (each.find_required_cluster(pods) for each in self._rules[pods].constraints)
         return next(filter(None, clusters), "")
 
     def list_tied_placements(self, placements: Sequence[Placement]) -> list[Placement]:
-        """Return the placements without which these placements cannot leave their target."""
+        """Return the placements that must move too if these placements leave their target."""
         uids = {uid for each in self._constraints for uid in each.list_tied_pods(placements)}
         return [*filter(None, map(self.state.ledger.get_live_placement, sorted(uids)))]
 

@@ -12,7 +12,8 @@ reason that mcs does not model.
     the same without such a cluster                    the same, but only after `grow_within_s`
     the gang has become complete after all             cancel the evictions that are still due
 
-mcs evicts members only if their controllers would replace them, and never from their volumes.
+mcs evicts members only if their controllers would replace them. It does not evict a gang that has
+used a remote volume, because the replacements could only return to the same cluster.
 
 The table applies only to the pods with which a gang starts. For a replacement or an additional pod
 that cannot start, see `group_lifecycle`.
@@ -85,7 +86,7 @@ def end_failed_start(
 
 
 def must_any_stay(evaluator: Evaluator, placements: Sequence[Placement]) -> bool:
-    """Return whether a pod's replacement could run only in the pod's current cluster."""
+    """Return whether any of these pods is tied to its current cluster, for example by its data."""
     backlog = evaluator.state.backlog
     classes = (backlog.queue.compute_equivalence_class(backlog.proxies[e.uid]) for e in placements)
     clusters = map(evaluator.find_required_cluster, classes)

@@ -183,8 +183,8 @@ def book_together(
             spread = members.may_span_clusters
             places = book_members(evaluator, classes, excluded, capacity, spread=spread)
             if places is None and spread and state.features.volumes:
-                # The first member may have tied the others to a cluster that is too small, for
-                # example through a claim that they share.
+                # Members that share a claim must all join the first member, whose cluster may be
+                # too small. Try again, and look for one cluster that fits all members.
                 places = book_members(evaluator, classes, excluded, capacity)
             if places is None:
                 continue

@@ -117,7 +117,7 @@ class GroupLifecycle:
 
     def _find_next_state(self, group: GroupView) -> GroupRecovery | None:
         record, current = group.record, classify_group(group)
-        # A member can start with a new volume after its group's move was planned.
+        # Cancel a planned move if a member has since started to use a volume in the old cluster.
         must_stay = current in EVICTING_STATES and must_any_stay(self._evaluator, group.leaving)
         if must_stay or not self._state.policy.restart_after_s or _runs_while_switched_off(group):
             return None

@@ -11,7 +11,7 @@ source that is too small for the group (see `_exclude_small_source`).
     the waiting members fit in one cluster            place them together, preferably where the
                                                       expected members would fit too
     they would fit after their rollout                place the updated members
-    a volume binds one of them to a cluster           place them there, one by one
+    a member already has data in a cluster            place the members there, one by one
     they fit nowhere                                  defer them, so that they wait in the source
     they can never fit, and cannot wait in the source place as many as possible in one cluster
 
@@ -181,7 +181,8 @@ def pin_follower(
     """Return a member's equivalence class, pinned to its group's cluster if its rules allow that.
 
     A pod whose node selector or affinity excludes both that cluster and its source was meant to run
-    apart from its group. A pod whose volume is in another cluster has to do so.
+    apart from its group. Such a pod is not pinned, and neither is a pod whose volume is in another
+    cluster.
     """
     pinned = pin_to_group_cluster(pods, cluster)
     if proxy.is_in_inferred_group and evaluator.find_required_cluster(pods) not in {"", cluster}:

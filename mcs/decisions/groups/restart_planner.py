@@ -191,8 +191,8 @@ class RestartPlanner:
         """
         evaluator, backlog = self._evaluator, self._state.backlog
         taken = list_taken_nodes(group.members, group.active)
-        # The members that leave must not count against their replacements in topology rules, or
-        # keep their unused claims in the old cluster.
+        # Plan as if the leaving members were already gone. They would otherwise conflict with their
+        # replacements in topology rules, and would tie their unused claims to the old cluster.
         leaving = [
             each
             for each in group.active
@@ -213,7 +213,7 @@ class RestartPlanner:
 
 
 def _copy_claims(member: Proxy, successor: Proxy) -> Proxy:
-    """Return `successor` with the claims of `member`, which a StatefulSet's replacement keeps."""
+    """Add the claims of `member` to `successor`, because a replacement pod reuses its claims."""
     claims = [each for each in member.needs if each.kind == CLAIM and each not in successor.needs]
     return msgspec.structs.replace(successor, needs=(*successor.needs, *claims))
 

@@ -13,8 +13,8 @@ pod. A withdrawn local pod is not deleted, but becomes a waiting proxy again.
   pod that is only slow to start eventually gets enough time.
 - A group that must share one cluster moves as a whole or not at all. For a gang of which some
   members have already started, see `group_lifecycle`.
-- Pods that a constraint ties together, such as those that share a new claim, leave at the same
-  time once all of them are overdue. A pod stays if its data is in its target.
+- Pods that share an unused claim are withdrawn together, once all of them have been stuck for too
+  long. A pod is not moved away from a volume that may contain data.
 - A pod that has no node can also move to a cluster where it preempts other pods, or that scales up.
 - A pod that waits for a new node gets more time, unless an autoscaler refuses to add the node.
 
@@ -126,7 +126,7 @@ class _Ties:
         self._staying: set[str] = set()
 
     def list_followers(self, moving: Sequence[Placement]) -> list[Placement] | None:
-        """Return the other pods that must leave with `moving`, or None if one of them stays."""
+        """Return the other pods that must leave with `moving`, or None if any cannot leave."""
         found, added = {each.uid: each for each in moving}, moving
         if not self._staying.isdisjoint(found):
             return None
@@ -141,7 +141,7 @@ class _Ties:
         return [*found.values()][len(moving) :]
 
     def _list_ready_to_leave(self, placement: Placement) -> list[Placement]:
-        """Return a placement and those of its group, or [] if they should keep trying to start."""
+        """Return the placements of a pod and its group if they may be withdrawn now, or else []."""
         evaluator, state = self._evaluator, self._evaluator.state
         proxy = state.backlog.proxies[placement.uid]
         if not placement.should_delegate_run:
@@ -199,7 +199,7 @@ def _returns_to_source(evaluator: Evaluator, proxy: Proxy, placement: Placement)
 
 
 def _has_outdated_spec(state: State, placement: Placement) -> bool:
-    """Return whether a delegate needs a change that Kubernetes allows only for a new pod."""
+    """Return whether a delegate must be recreated because an immutable field is outdated."""
     return has_deleted_claim(state, placement) or _avoids_released_nodes(state, placement)
 
 

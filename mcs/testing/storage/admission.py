@@ -48,7 +48,8 @@ class StorageAdmission:
             metadata.setdefault("finalizers", []).append(VOLUME_PROTECTION)
             return
         metadata.setdefault("finalizers", []).append(CLAIM_PROTECTION)
-        # The managed fields are recorded before admission, so they lack a default class.
+        # Kubernetes records `managedFields` before it adds the default StorageClass. mcs relies on
+        # that order to detect whether the user chose the class.
         fields: Json = {"f:spec": {f"f:{name}": {} for name in spec}}
         metadata["managedFields"] = [
             {"manager": "client", "operation": "Update", "fieldsV1": fields}

@@ -30,7 +30,7 @@ class VolumeBinder:
         self._objects, self._clock = objects, clock
 
     def find_conflict(self, pod: Pod, node: Node) -> str:
-        """Return kube-scheduler's reason why a pod cannot have its volumes on a node, or ""."""
+        """Return kube-scheduler's reason why a pod's volumes rule out a node, or ""."""
         for claim in (self._objects.find_claims(pod) or {}).values():
             if claim is None:
                 return "persistentvolumeclaim not found"
@@ -49,7 +49,7 @@ class VolumeBinder:
         return ""
 
     def has_unbound_claims(self, pod: Pod) -> bool:
-        """Return whether a pod must wait for `bind_claims` before it gets its node."""
+        """Return whether any claim of a pod is not bound to a volume yet."""
         return bool(self._list_unbound_claims(pod))
 
     async def bind_claims(self, pod: Pod, node_name: str) -> str:

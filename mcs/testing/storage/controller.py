@@ -85,13 +85,14 @@ async def _bind(objects: StoredVolumeObjects, claim: Json, volume: Json) -> None
         metadata, name = {"annotations": {BIND_COMPLETED: "yes"}}, volume["metadata"]["name"]
         await objects.update(claim, {"metadata": metadata, "spec": {"volumeName": name}})
     elif claim["status"]["phase"] != "Bound":
-        # The capacity is copied only now. After an expansion, the resizer updates it.
+        # Kubernetes copies the volume's capacity to the claim only once, when it binds the claim.
+        # After an expansion, the CSI resizer updates the claim's capacity.
         copied = {key: spec.get(key) for key in ("capacity", "accessModes")}
         await objects.update(claim, {"status": {"phase": "Bound", **copied}})
 
 
 def _is_mounted(objects: StoredVolumeObjects, claim: Json) -> bool:
-    """Return whether a pod with a node names a claim, even if that pod has ended."""
+    """Return whether any scheduled pod refers to a claim, even if that pod has ended."""
     return any(
         pod["spec"].get("nodeName")
         and pod["metadata"]["namespace"] == claim["metadata"]["namespace"]

@@ -25,7 +25,7 @@ _KINDS: Final = {kind.name: kind for kind in (VOLUME_CLAIMS, VOLUMES, VOLUME_CLA
 
 
 class StoredVolumeObjects:
-    """The storage objects of a cluster. Reads need no request, and are never stale.
+    """The claims, volumes and StorageClasses of a cluster, read directly from its object store.
 
     Attributes:
         api: The API server.
@@ -53,13 +53,13 @@ class StoredVolumeObjects:
         return mode == "WaitForFirstConsumer" and not claim["spec"].get("volumeName")
 
     def find_bound_volume(self, claim: Json) -> Json | None:
-        """Return the volume of a claim, or None unless the binding is complete in both objects."""
+        """Return a claim's volume if the claim and the volume refer to each other, or else None."""
         volume = self.api.find(VOLUMES, claim["spec"].get("volumeName", ""))
         is_bound = get_annotation(claim, BIND_COMPLETED) and volume and refers_to(volume, claim)
         return volume if is_bound else None
 
     def list_matching_volumes(self, claim: Json) -> list[Json]:
-        """Return the volumes that are pre-bound to a claim, or else the free ones that fit it."""
+        """Return the volumes to which a claim could be bound. Pre-bound volumes take precedence."""
         spec = claim["spec"]
         fitting = [
             volume
@@ -92,7 +92,7 @@ class StoredVolumeObjects:
         }
 
     async def update(self, item: Json, changes: Json) -> None:
-        """Merge changes into a storage object, or into its status if `changes` has that key.
+        """Patch a storage object. A patch with the key `status` goes to the status subresource.
 
         Raises:
             ClusterError: The object has changed since it was read, or the request failed.
@@ -139,7 +139,7 @@ def is_terminating(item: Json) -> bool:
 
 
 def build_claim_reference(claim: Json) -> Json:
-    """Return a reference to a claim, for a volume or an Event."""
+    """Return an ObjectReference to a claim, for use as `claimRef` or `involvedObject`."""
     identity = {key: claim["metadata"][key] for key in ("namespace", "name", "uid")}
     return {"apiVersion": "v1", "kind": VOLUME_CLAIMS.name, **identity}
 

@@ -25,7 +25,7 @@ from mcs.testing.storage.objects import (
 
 DRIVER: Final = "disks.mcs.demo"
 TOPOLOGY_KEY: Final = "topologyKey"
-"""The StorageClass parameter with the node label that limits where a disk can be mounted."""
+"""A StorageClass parameter. It names the node label, such as a zone, for a volume's affinity."""
 FAILURE_BACKOFF_S: Final = 10.0
 
 
@@ -37,7 +37,7 @@ class SimulatedDisk:
         cluster: The name of its cluster.
         name: The name of its volume.
         claim: The name of the claim for which it was provisioned.
-        size: Its first capacity, in bytes.
+        size: Its capacity in bytes before any expansion.
         pods: The pods whose containers have started with it, in order.
         is_deleted: Whether its data has been destroyed.
     """
@@ -51,7 +51,7 @@ class SimulatedDisk:
 
 
 class SimulatedProvisioner:
-    """The provisioner and resizer for the classes that name `DRIVER`.
+    """The provisioner and resizer of the simulated CSI driver.
 
     Attributes:
         disks: All disks that were ever created, by name.
@@ -91,7 +91,7 @@ class SimulatedProvisioner:
         )
 
     async def serve(self, claim: Json) -> None:
-        """Take the next step for a claim for which `has_work` is true."""
+        """Provision or expand the disk of a claim. Call this only if `has_work` returns true."""
         if not claim["spec"].get("volumeName"):
             await self._provision(claim)
         elif volume := self._objects.find_bound_volume(claim):
@@ -107,7 +107,8 @@ class SimulatedProvisioner:
             await self._api.delete(VOLUMES, volume["metadata"]["name"])
 
     async def _provision(self, claim: Json) -> None:
-        # Like a real provisioner, this does not notice if the claim changes during the delay.
+        # Like a real provisioner, create the volume even if the claim is changed or deleted while
+        # provisioning is in progress.
         volume, name = self._build_volume(claim), _format_volume_name(claim)
         await self._record(claim, "Provisioning", "External provisioner is provisioning volume")
         await self._clock.sleep(self.delay_s)
@@ -129,7 +130,7 @@ class SimulatedProvisioner:
         )
 
     def _build_volume(self, claim: Json) -> Json | None:
-        """Return the volume for a claim, or None if its disk needs a node that does not exist."""
+        """Build the PersistentVolume for a claim, or return None if no node suits its topology."""
         storage_class, name = self._objects.find_class(claim), _format_volume_name(claim)
         spec = {
             **{
@@ -167,7 +168,7 @@ class SimulatedProvisioner:
         await self._record(claim, "VolumeResizeSuccessful", "Resize volume succeeded")
 
     async def _record(self, claim: Json, reason: str, message: str, type: str = "Normal") -> None:
-        """Create an Event for a claim, or count a repetition."""
+        """Create an Event for a claim, or increase the count of an existing Event."""
         metadata, now = claim["metadata"], timestamp(self._clock.now())
         name, namespace = f"{metadata['uid']}.{reason.lower()}", metadata["namespace"]
         event: Json = {"message": message, "lastTimestamp": now}

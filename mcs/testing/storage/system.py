@@ -38,7 +38,7 @@ class SimulatedStorage:
         admission: The admission plugins and the policy `mcs-claim-hold`.
         provisioner: The driver that owns the disks.
         delay_s: The delay before each step of the controllers.
-        on_start: A callback for each pod that starts. It also receives the disks by volume name.
+        on_start: A callback that receives each starting pod and its disks, by volume name.
     """
 
     delay_s = 0.01
@@ -62,8 +62,8 @@ class SimulatedStorage:
         Args:
             name: The name of the class.
             is_default: Whether claims without a class get this class.
-            topology_key: A node label. Only nodes with the same value as the selected node can
-                mount a disk. By default, all nodes can.
+            topology_key: A node label, such as the zone. A disk can then be mounted only in the
+                zone where it was provisioned. By default, every node can mount every disk.
             **fields: Fields of the manifest to override, such as `reclaimPolicy`.
         """
         manifest = {
