@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from simulator.cluster_plan import ClusterPlan
 from simulator.fault_generator import FaultGenerator
+from simulator.group_plan import DisruptGroup
 from simulator.groups_generator import generate_groups_plan
 from simulator.older_agents import LAST_SCHEMA_WITHOUT_VOLUMES
 from simulator.plan import (
@@ -95,7 +96,14 @@ def _generate_groups_with_claims(seed: int, random: Random) -> Plan:
     """Generate disrupted groups whose members share a claim, or have one claim each."""
     # The first argument selects the variant of the plan. Variant 4 has inferred StatefulSets.
     plan = generate_groups_plan(random.choice((0, 0, 4)), random)
-    workload = [item for item in plan.workload if item not in plan.groups]
+    # A group with data cannot escape a lasting disruption, so most disruptions must end.
+    workload = [
+        replace(item, for_s=item.for_s or random.choice((0, 3, 8, 15)))
+        if isinstance(item, DisruptGroup)
+        else item
+        for item in plan.workload
+        if item not in plan.groups
+    ]
     disks = random.choice(("node", "cluster"))
     for group in plan.groups:
         claim = f"{group.name}-{{}}"
@@ -111,6 +119,7 @@ def _generate_groups_with_claims(seed: int, random: Random) -> Plan:
     return replace(
         plan,
         seed=seed,
+        fault_phase_s=plan.fault_phase_s + 15,
         clusters=tuple(replace(each, disks=disks) for each in plan.clusters),
         workload=tuple(sorted(workload, key=lambda item: item.at_s)),
     )

@@ -88,8 +88,8 @@ class DatasetChecker:
 
     def check_start(self, pod: Pod, disks: Mapping[str, SimulatedDisk]) -> None:
         """Check the disks of a pod that starts. Each volume has the name of the user's claim."""
-        source, created_s = (pod.metadata.annotations or {})[ORIGIN].split()
         for name, disk in disks.items():
+            source, created_s = (pod.metadata.annotations or {})[ORIGIN].split()
             dataset = self.find(disk.size)
             start = f"pod {pod.metadata.name} started with {disk.cluster}/{disk.name}"
             if dataset is None or (dataset.cluster, dataset.name) != (source, name):

@@ -18,7 +18,7 @@ USES_CLAIM = {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "
 def create_world(*, allowed=True, offered=True, **rule):
     """Return a federation in which only c2 has many CPUs, and only c3 has a GPU."""
     world = World()
-    world.join("c1", node(), profile())
+    world.join("c1", node(), profile(), profile("slow"))
     world.join("c2", node(cpu=16000))
     world.join("c3", node(more={GPU: 1}))
     if allowed:
@@ -49,7 +49,7 @@ def test_a_new_claim_follows_its_pod():
     [
         ({"allowed": False}, {}, "kubectl label namespace default volumes."),
         ({"offered": False}, {}, "no allowed target offers a StorageClass"),
-        ({}, {"storageClassName": "standard"}, "offers StorageClass standard"),
+        ({}, {"storageClassName": "slow"}, "offers StorageClass slow"),
         ({}, {"storageClassName": ""}, "it selects an existing volume"),
         ({}, {"dataSource": {"name": "old"}}, "it has a data source"),
         ({}, {"volumeName": "disk"}, "is stored in c1"),
