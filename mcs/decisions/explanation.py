@@ -308,7 +308,7 @@ class TrialCycle:
             verdicts = compute_own_verdicts(evaluator, refusal)
             is_joint = group is not None and bool(group.places or group.waiting_for)
             if is_joint and proxy.group is not None and not proxy.group.spread:
-                verdicts = evaluator.limits.add_group_verdicts(proxy, verdicts)
+                verdicts = evaluator.add_group_verdicts(proxy, verdicts)
         # The scheduler sets the flag `reserved` once for a class, based on the first pod that it
         # cannot place. That pod can be ahead of a reservation that blocks this pod.
         unplaced = (uid for *_, uid in refusal.pods.orders if uid not in self._cycle.placed)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import TypeVar
 
 from mcs.events.event import EventPart
@@ -95,6 +95,25 @@ def is_claim_settled(state: ProjectionTables, key: ClaimKey, claim: ReportedClai
     return guest is not None and guest.state is GuestState.USED
 
 
+def find_data_cluster(state: ProjectionTables, pods: Iterable[Proxy]) -> str:
+    """Return the cluster with the existing data of a group that also has new claims, or "".
+
+    The new claims must get their volumes in that cluster. Otherwise, the group's data would be
+    split between clusters, and its members could never run together.
+    """
+    clusters, has_new_claim = set(), False
+    for key in (key for pod in pods for key in list_claim_keys(pod)):
+        if (claim := get_claim(state, key)) is None:
+            continue
+        if is_claim_settled(state, key, claim):
+            clusters.add(claim.cluster)
+        elif _is_following(state, key, claim):
+            has_new_claim = True
+        elif not _is_shared(state, key):
+            clusters.add(key.cluster)
+    return clusters.pop() if has_new_claim and len(clusters) == 1 else ""
+
+
 def has_deleted_claim(state: ProjectionTables, placement: Placement) -> bool:
     """Return whether any claim of a pod was deleted or recreated after the pod was placed."""
     keys = (ClaimKey(placement.source, placement.namespace, name) for name in placement.claims)
@@ -109,12 +128,16 @@ def _is_following(state: ProjectionTables, key: ClaimKey, claim: ReportedClaim) 
         return False
     # If a target has labeled a claim of the same name as shared storage, the data already exists.
     # A new volume would give some pods a separate, empty copy.
+    return not _is_shared(state, key)
+
+
+def _is_shared(state: ProjectionTables, key: ClaimKey) -> bool:
     shared = (
         state.objects.get_allowed_sources(cluster, CLAIM, key.name, key.namespace)
         for cluster in state.objects.clusters
         if cluster != key.cluster
     )
-    return not any(each is not None and each.is_open_to(key.cluster) for each in shared)
+    return any(each is not None and each.is_open_to(key.cluster) for each in shared)
 
 
 def _list_reports(

@@ -22,6 +22,7 @@ from mcs.events.decisions import Excluded
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey, VerdictsByCluster
 from mcs.projections.membership import ClusterMember
 from mcs.projections.placement import Placement
+from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
 
@@ -184,3 +185,7 @@ class Constraint:
         it.
         """
         return {}
+
+    def add_group_verdicts(self, proxy: Proxy, verdicts: VerdictsByCluster) -> VerdictsByCluster:
+        """Return `verdicts`, with a reason for each cluster that allows a pod but not its gang."""
+        return verdicts

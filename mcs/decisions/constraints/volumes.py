@@ -32,7 +32,7 @@ from mcs.decisions.constraints.constraint import Constraint, FleetView, Hint, Po
 from mcs.decisions.constraints.hints import watch_namespace
 from mcs.decisions.policies.candidates import Column
 from mcs.events.constraints import NodeSelectorTerm
-from mcs.events.decisions import Excluded, Exclusion
+from mcs.events.decisions import Excluded, Exclusion, Fits
 from mcs.events.volumes import (
     ANY_CLASS,
     ClaimState,
@@ -45,8 +45,10 @@ from mcs.kubernetes.consent import includes_target
 from mcs.names import NAMESPACE_ENABLED, STORAGE_LABELS
 from mcs.projections.claim_indexes import ClaimKey, list_claim_keys
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey, VerdictsByCluster
+from mcs.projections.groups import GroupKey
 from mcs.projections.membership import ClusterMember
 from mcs.projections.placement import Placement
+from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.projections.tenancy import get_source_rule
 from mcs.projections.volumes import (
@@ -81,6 +83,7 @@ class VolumeConstraint(Constraint):
         self._booked: dict[ClaimKey, Counter[str]] = {}
         # The total size of the new volumes that the booked pods need, by source and target.
         self._booked_bytes: dict[tuple[str, str], int] = defaultdict(int)
+        self._group_limits: dict[GroupKey, dict[str, Excluded]] = {}
         self._stages: dict[tuple[EquivalenceClass, frozenset[str]], EquivalenceClass] = {}
 
     def applies_to(self, pods: EquivalenceClass) -> bool:
@@ -97,7 +100,8 @@ class VolumeConstraint(Constraint):
         # A group or a set of spread replicas can exceed a storage limit although each pod alone is
         # within the limit. For such pods, watch the usage in every target that has a limit.
         is_sensitive = key.group or pods.constraints.topology
-        limited = self._list_limits(pods) if is_sensitive else self._check_limits(pods)
+        list_targets = self._list_limits if is_sensitive else self._check_limits
+        limited = list_targets(key.source, self._list_unsettled(pods))
         return (
             watch_namespace(key.namespace),
             *(Hint(_describe_claim, (each,)) for each in list_claim_keys(key)),
@@ -278,6 +282,7 @@ class VolumeConstraint(Constraint):
     def _count_booking(self, booking: PodBooking, count: int) -> None:
         target = booking.node.target
         for key, claim in self._list_unsettled(booking.pods).items():
+            self._group_limits.clear()
             booked = self._booked.setdefault(key, Counter())
             was_booked = booked[target] > 0
             booked[target] += count
@@ -314,8 +319,8 @@ class VolumeConstraint(Constraint):
 
     def _list_closed(self, pods: EquivalenceClass) -> dict[str, Excluded]:
         """Return the clusters that claims or storage limits rule out, each with the reason."""
-        closed, locations = self._check_limits(pods), self._locate_claims(pods)
-        unsettled = self._list_unsettled(pods)
+        unsettled, locations = self._list_unsettled(pods), self._locate_claims(pods)
+        closed = self._check_limits(pods.key.source, unsettled)
         for key, cluster in locations.items():
             # A target releases an unused claim only after all of the claim's pods have left. Do not
             # send a withdrawn pod back in the meantime, or the claim would never be released.
@@ -336,26 +341,47 @@ class VolumeConstraint(Constraint):
 
     # -- Storage limits --------------------------------------------------------------------------
 
-    def _list_limits(self, pods: EquivalenceClass) -> dict[str, int]:
-        """Return the storage limit of each target, if the pods may need a new volume."""
-        targets, source = self.fleet.clusters if self._list_unsettled(pods) else (), pods.key.source
+    def add_group_verdicts(self, proxy: Proxy, verdicts: VerdictsByCluster) -> VerdictsByCluster:
+        """Exclude each target in which the claims of a pod's gang exceed the limit together."""
+        if not (self.state.features.volumes and self._users.keys and proxy.group):
+            return verdicts
+        if proxy.group_key not in self._group_limits:
+            self._group_limits[proxy.group_key] = self._check_group_limits(proxy)
+        exceeded = self._group_limits[proxy.group_key].items()
+        return verdicts | {name: why for name, why in exceeded if verdicts[name] == Fits()}
+
+    def _check_group_limits(self, proxy: Proxy) -> dict[str, Excluded]:
+        queue, claims = self.state.backlog.queue, dict[ClaimKey, ReportedClaim]()
+        members = queue.groups[proxy.group_key]
+        count = None if members.is_inferred else max(members.size - len(members.served), 0)
+        for *_, uid in members.waiting[:count]:
+            if (pods := queue.get_equivalence_class(uid)) is not None:
+                claims |= self._list_unsettled(pods)
+        detail = f"the {len(claims)} claims of its group" if len(claims) > 1 else ""
+        return self._check_limits(proxy.source, claims, detail)
+
+    def _list_limits(self, source: str, claims: Collection[ClaimKey]) -> dict[str, int]:
+        """Return the storage limit of each target, or nothing if `claims` is empty."""
+        targets = self.fleet.clusters if claims else ()
         limits = {name: get_source_rule(self.state, name, source).storage_limit for name in targets}
         return {name: limit for name, limit in limits.items() if limit is not None}
 
-    def _check_limits(self, pods: EquivalenceClass) -> dict[str, Excluded]:
+    def _check_limits(
+        self, source: str, claims: Mapping[ClaimKey, ReportedClaim], detail: str = ""
+    ) -> dict[str, Excluded]:
         """Return the targets whose storage limit leaves no room for the new volumes."""
-        exceeded, claims = {}, self._list_unsettled(pods)
-        for target, limit in self._list_limits(pods).items():
+        exceeded = {}
+        for target, limit in self._list_limits(source, claims).items():
             sizes = {
                 key: claim.size
                 for key, claim in claims.items()
                 if not (self._is_booked(key, target) or self._is_charged(key, claim, target))
             }
-            pair = pods.key.source, target
+            pair = source, target
             used, _ = cast("tuple[int, int]", self.fleet.read_hint(Hint(_measure_usage, pair)))
             if sizes and used + self._booked_bytes[pair] + sum(sizes.values()) > limit:
-                detail = _format_claims(sizes)
-                exceeded[target] = Excluded(reason=Exclusion.STORAGE_LIMIT, detail=detail)
+                text = detail or _format_claims(sizes)
+                exceeded[target] = Excluded(reason=Exclusion.STORAGE_LIMIT, detail=text)
         return exceeded
 
     def _is_charged(self, key: ClaimKey, claim: ReportedClaim, target: str) -> bool:

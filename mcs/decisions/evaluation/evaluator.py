@@ -388,6 +388,12 @@ class Evaluator:
             verdicts |= each.explain(pods, verdicts)
         return verdicts
 
+    def add_group_verdicts(self, proxy: Proxy, verdicts: VerdictsByCluster) -> VerdictsByCluster:
+        """Return a member's verdicts, naming each limit that only its whole gang exceeds."""
+        for each in self._constraints:
+            verdicts = each.add_group_verdicts(proxy, verdicts)
+        return verdicts
+
     def _book_node(self, choice: NodeChoice, requests: Resources, sign: int) -> None:
         cluster, node = choice
         if node:

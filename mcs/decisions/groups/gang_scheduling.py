@@ -41,6 +41,7 @@ from mcs.projections.groups import GroupKey, GroupMembers
 from mcs.projections.placement import Placement
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.projections.volumes import find_data_cluster
 from mcs.quantities import PODS
 
 
@@ -108,10 +109,26 @@ def place_group(
     ):
         return GangOutcome(waiting_for=WaitingReasons({}, GroupIncomplete(size=members.size)))
     group_cluster = "" if members.may_span_clusters else _find_group_cluster(state, members, active)
+    if not active and count < len(waiting) and (cluster := _find_data_cluster(state, members)):
+        joined = _place_members(evaluator, preemption, members, count, cluster)
+        return joined._replace(is_provisional=True)
     if not active and (outcome := book_as_planned(evaluator, preemption, waiting[: count or 1])):
         return outcome
-    if count == 0 or (count == 1 and state.features.group_runs):
+    return _place_members(evaluator, preemption, members, count, group_cluster)
+
+
+def _place_members(
+    evaluator: Evaluator,
+    preemption: PreemptionPlanner,
+    members: GroupMembers,
+    count: int,
+    group_cluster: str,
+) -> GangOutcome:
+    """Book nodes for the first `count` waiting members, unless they can be placed one by one."""
+    if count == 0 or (count == 1 and evaluator.features.group_runs):
         return GangOutcome(group_cluster=group_cluster)
+    waiting = [uid for *_, uid in members.waiting]
+    active = members.list_active_placements(evaluator.state.ledger)
     outcome = book_together(evaluator, preemption, waiting[:count], active, group_cluster)
     if outcome.fits or not (successors := replace_outdated(members, waiting)):
         return outcome
@@ -461,6 +478,15 @@ def count_succeeded_members(state: State, gang: GroupKey) -> int:
     return max(
         recorded, sum(by_job.values()), sum(each is None or each.has_succeeded for each in ended)
     )
+
+
+def _find_data_cluster(state: State, members: GroupMembers) -> str:
+    """Return the cluster to which the volumes of some members tie the whole group, or ""."""
+    backlog = state.backlog
+    if members.may_span_clusters or not (state.features.volumes and backlog.claim_users.keys):
+        return ""
+    waiting = (backlog.proxies[uid] for *_, uid in members.waiting)
+    return find_data_cluster(state, (each for each in waiting if not each.pinned_to))
 
 
 def _find_group_cluster(state: State, members: GroupMembers, active: Sequence[Placement]) -> str:

@@ -35,7 +35,7 @@ def compute_verdicts(evaluator: Evaluator, refusal: Refusal) -> VerdictsByCluste
     verdicts = compute_own_verdicts(evaluator, refusal)
     if refusal.pods.key.group:
         first = evaluator.state.backlog.proxies[refusal.pods.orders[0][2]]
-        verdicts = mark_group_too_large(evaluator.limits.add_group_verdicts(first, verdicts))
+        verdicts = mark_group_too_large(evaluator.add_group_verdicts(first, verdicts))
     return verdicts
 
 

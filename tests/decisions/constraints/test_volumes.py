@@ -239,6 +239,7 @@ def test_the_claims_of_a_gang_must_fit_the_limit_together():
     world.create("a", size=2, dependencies=mounts("data"))
     world.create("b", size=2, dependencies=mounts("logs"))
     assert world.place() == {}
+    assert world.reasons["a"]["c2"] == excluded("over-storage-limit", "the 2 claims of its group")
 
     world.capacity("c2", gone(guest("old")))
     assert world.place() == all_in("c2", "a b")

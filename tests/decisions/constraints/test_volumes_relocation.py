@@ -5,7 +5,7 @@ import pytest
 from mcs.events.decisions import Exclusion
 from mcs.events.groups import Group
 from mcs.events.observations import End, OperatorAction
-from mcs.events.volumes import GuestState
+from mcs.events.volumes import ClaimState, GuestState
 from mcs.lifecycle.local_wait import is_any_cluster_left
 from tests.decisions.gang_world import all_in
 from tests.decisions.volume_world import VolumeWorld
@@ -132,6 +132,20 @@ def test_a_partly_started_gang_is_not_evicted_from_its_data():
     world.stall("b")
     world.wait(610)
     assert world.withdraw() == []
+
+
+@pytest.mark.parametrize("cluster", ["c1", "c2"])
+def test_a_member_with_a_new_claim_waits_for_the_cluster_that_has_the_data_of_its_group(cluster):
+    world = VolumeWorld(0, 0, 9)
+    world.capacity("c1", claim(state=ClaimState.LOCAL))
+    if cluster == "c2":
+        world.store_in("c2")
+    world.create("a", dependencies=mounts("data"), **REPLICAS)
+    world.create("b", dependencies=mounts("logs"), **REPLICAS)
+    assert world.place() == {}
+
+    world.capacity(cluster, node())
+    assert world.place() == all_in(cluster, "a b")
 
 
 def lose_room(claims, kind, **changes):
