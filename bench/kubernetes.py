@@ -34,7 +34,7 @@ from bench.kubernetes_client import (
     PodKind,
     build_pod,
 )
-from bench.report import Report, parse_arguments, percentile
+from bench.report import Report, parse_arguments, percentile, print_progress
 from bench.stages import PlacementTrace, report_stages
 from mcs.demo.scenarios import build_scenarios, compute_shortest_duration_s
 from mcs.names import Keys
@@ -119,8 +119,10 @@ async def measure_new_claims(bench: KubernetesBenchmark) -> None:
                 await client.ask("POST", claims, {"metadata": {"name": name}, "spec": spec})
                 await client.ask("POST", PODS_PATH, pod)
                 await watches["c1"].until(partial(watches["c1"].runs, name))
+                latency_s = (watches["c1"].pods[name].running or 0) - requested
+                print_progress(f"new claim {kind}: Running after {latency_s:.2f} s")
                 if number >= 0:
-                    latencies_s[kind].append((watches["c1"].pods[name].running or 0) - requested)
+                    latencies_s[kind].append(latency_s)
                 # The claim stays, because the removal of its volume would slow down the next pod.
                 await bench.delete([name])
                 for watch in watches.values():
