@@ -48,6 +48,7 @@ from mcs.kubernetes.objects.tenancy import (
 )
 from mcs.lifecycle import rejections
 from mcs.projections.placement import Placement
+from mcs.runtime.timestamps import measure_age_s
 
 # The interval at which a delegate checks whether its new namespace is ready.
 READY_POLL_S: Final = 0.5
@@ -92,6 +93,7 @@ class CreatedNamespaceController:
         self._clock = context.clock
         self._tenancy = context.objects.tenancy
         self._user = ""
+        self._started_s = self._clock.monotonic()
         # A source's namespaces are counted and created one at a time, to keep within its limit.
         self._source_locks: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         # The progress of each created namespace, by UID.
@@ -157,6 +159,8 @@ class CreatedNamespaceController:
                 is_terminating = True
             if text := check_created_namespace(rule, progress.name, is_terminating=is_terminating):
                 return rejections.reject_by_tenancy_policy(placement, text)
+            if placement.claims and await self._may_predecessor_delete(namespace, template):
+                return f"the previous agent may still delete the idle namespace {progress.name}"
             if progress.ready_s is None:
                 try:
                     missing = await self._complete(progress.name, source, template)
@@ -250,6 +254,18 @@ class CreatedNamespaceController:
                 )
                 progress.is_deleted = True
                 _logger.info("deleted the unused namespace %s", metadata.name)
+
+    async def _may_predecessor_delete(
+        self, namespace: Namespace, template: NamespaceTemplate
+    ) -> bool:
+        """Return whether a request of the previous leader could still delete a namespace."""
+        metadata, leading_s = namespace.metadata, self._clock.monotonic() - self._started_s
+        age_at_takeover_s = (
+            measure_age_s(metadata.creation_timestamp, self._clock.now()) - leading_s
+        )
+        if leading_s >= _LATE_DELETION_S or age_at_takeover_s < template.delete_after_s:
+            return False
+        return not (await self._cluster.list(CLAIMS, namespace=metadata.name)).items
 
     async def _is_in_use(self, name: str) -> bool:
         """Return whether a namespace has a pod or a claim, or is about to get a delegate."""

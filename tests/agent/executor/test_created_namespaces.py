@@ -16,23 +16,41 @@ from mcs.testing.api_server.cluster import MemoryCluster
 pytestmark = pytest.mark.virtual_time
 
 
-async def test_no_guest_claim_is_created_while_an_unanswered_deletion_may_take_effect():
+async def create_namespace_and_context():
     clock, template = SystemClock(), NamespaceTemplate(delete_after="10s")
-    cluster, attempted = MemoryCluster("c2", clock), asyncio.Event()
+    cluster = MemoryCluster("c2", clock)
     namespace = await cluster.create(NAMESPACES, build_namespace_manifest("ci-1", "c1", template))
     context = Mock(cluster=cluster, clock=clock)
     context.namespaces.objects = {"": {"ci-1": namespace}}
     context.placements.ledger.placements = {}
     rule = SourceRule(ReportedSourceRule(patterns=("ci-*",)), template)
     context.objects.tenancy.fetch_rule = AsyncMock(return_value=rule)
-    controller = CreatedNamespaceController(context)
+    return namespace, context
+
+
+@pytest.mark.parametrize(
+    ("age_s", "claims", "waits"), [(20, ("data",), True), (20, (), False), (0, ("data",), False)]
+)
+async def test_a_new_leader_waits_for_a_deletion_by_its_predecessor(age_s, claims, waits):
+    namespace, context = await create_namespace_and_context()
+    await asyncio.sleep(age_s)
+    controller, placement = CreatedNamespaceController(context), Mock(claims=claims)
+
+    assert ("previous agent" in await controller.prepare_namespace(placement, namespace)) is waits
+    await asyncio.sleep(66)
+    assert "previous agent" not in await controller.prepare_namespace(placement, namespace)
+
+
+async def test_no_guest_claim_is_created_while_an_unanswered_deletion_may_take_effect():
+    namespace, context = await create_namespace_and_context()
+    controller, attempted = CreatedNamespaceController(context), asyncio.Event()
 
     async def time_out(request):
         if request.verb == "delete":
             attempted.set()
             raise Unreachable("timeout")
 
-    cluster.before = time_out
+    context.cluster.before = time_out
     async with asyncio.TaskGroup() as tasks:
         sweeping = tasks.create_task(controller.run())
         await attempted.wait()
