@@ -18,7 +18,7 @@ from mcs.admission.policies import (
 )
 from mcs.events.volumes import GuestState
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS
+from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUMES
 from mcs.kubernetes.volumes.locations import (
     CLAIM_HOLD_POLICY,
     NAME_PREFIX,
@@ -27,12 +27,15 @@ from mcs.kubernetes.volumes.locations import (
 from mcs.names import Keys
 
 GUEST_CLAIMS_POLICY: Final = "mcs-guest-claims"
+GUEST_VOLUMES_POLICY: Final = "mcs-guest-volumes"
 CLAIM_RESOURCES: Final = (VOLUME_CLAIMS.plural, f"{VOLUME_CLAIMS.plural}/status")
 """The resources through which the metadata of a claim can change."""
 CEL_NAMES_OWN_PLACEHOLDER: Final = (
     f"object.spec.?volumeName.orValue('') == {quote_cel(NAME_PREFIX)} + dyn(object).metadata.uid"
 )
 CEL_KEEPS_VOLUME_NAME: Final = "object.spec.?volumeName == oldObject.spec.?volumeName"
+_GUEST_NAME_PATTERN: Final = "^" + NAME_PREFIX + ".+-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$"
+_BOUND_BY_CONTROLLER: Final = "pv.kubernetes.io/bound-by-controller"
 
 
 def build_claim_hold_policy(agent_user: str, keys: Keys) -> list[Json]:
@@ -106,6 +109,37 @@ def build_guest_claims_policy(agent_user: str, keys: Keys) -> list[Json]:
         objects={"matchExpressions": [{"key": label, "operator": "Exists"}]},
     )
     return [policy, build_policy_binding(GUEST_CLAIMS_POLICY)]
+
+
+def build_guest_volumes_policy() -> list[Json]:
+    """Build the policy and binding that keep a guest claim from getting an Available volume.
+
+    The agent checks for such volumes too, but a volume can become Available while a guest claim
+    waits. Provisioners are not affected, because they create each volume with its `claimRef`.
+    """
+    policy = build_admission_policy(
+        GUEST_VOLUMES_POLICY,
+        rules=[build_resource_rule(["UPDATE"], [VOLUMES.plural], scope="Cluster")],
+        conditions={
+            "binds-a-guest-claim": (
+                "!has(oldObject.spec.claimRef) && "
+                f"object.spec.?claimRef.?name.orValue('').matches({quote_cel(_GUEST_NAME_PATTERN)})"
+            )
+        },
+        validations=[
+            build_refusing_validation(
+                "the claim of another cluster cannot get an existing volume automatically. An "
+                "administrator must delete this volume, or reserve it by setting the name and the "
+                "namespace in its claimRef",
+                # kube-scheduler and the volume controller always set both the annotation and a UID.
+                unless=(
+                    f"!{build_cel_has_annotation('object', _BOUND_BY_CONTROLLER)} || "
+                    "!has(object.spec.claimRef.uid)"
+                ),
+            )
+        ],
+    )
+    return [policy, build_policy_binding(GUEST_VOLUMES_POLICY)]
 
 
 def _cel_allows_marks(agent_user: str, keys: Keys) -> str:

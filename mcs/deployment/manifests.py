@@ -24,7 +24,11 @@ from mcs.admission.annotation_policies import (
     build_pod_binding_admission_policy,
 )
 from mcs.admission.change_policy import CHANGES_POLICY, build_unsupported_changes_policy
-from mcs.admission.claim_policies import build_claim_hold_policy, build_guest_claims_policy
+from mcs.admission.claim_policies import (
+    build_claim_hold_policy,
+    build_guest_claims_policy,
+    build_guest_volumes_policy,
+)
 from mcs.admission.fallback_policy import (
     build_fallback_policy,
     build_namespace_fallback_policy,
@@ -336,6 +340,7 @@ def _build_volume_policies(namespace: str, keys: Keys, roles: Sequence[str]) -> 
         *(build_claim_hold_policy(user, keys) if source else []),
         *(build_agent_volumes_policy(user, keys) if source else []),
         *(build_guest_claims_policy(user, keys) if target else []),
+        *(build_guest_volumes_policy() if target else []),
         *build_agent_claims_policy(namespace, user, keys, source=source, target=target),
     ]
 

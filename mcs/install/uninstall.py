@@ -16,7 +16,7 @@ import msgspec
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.admission.agent_policies import COPIES_ROLE
 from mcs.admission.agent_volume_policies import AGENT_CLAIMS_POLICY, AGENT_VOLUMES_POLICY
-from mcs.admission.claim_policies import GUEST_CLAIMS_POLICY
+from mcs.admission.claim_policies import GUEST_CLAIMS_POLICY, GUEST_VOLUMES_POLICY
 from mcs.admission.policies import ADMISSION_API
 from mcs.agent.copies.namespace_access import ROLE_BINDINGS
 from mcs.deployment.kinds import get_kind_of_manifest
@@ -82,6 +82,7 @@ _VOLUME_POLICIES: Final = {
     AGENT_VOLUMES_POLICY,
     CLAIM_HOLD_POLICY,
     GUEST_CLAIMS_POLICY,
+    GUEST_VOLUMES_POLICY,
 }
 _REINSTALL: Final = "install mcs again with the same cluster names"
 

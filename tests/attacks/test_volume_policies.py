@@ -348,6 +348,23 @@ async def test_users_can_restore_a_guest_claim_but_cannot_mark_it_as_empty(case)
     await refused(case.agent.delete(case.guest), "delete only guest claims")
 
 
+async def test_a_waiting_guest_claim_gets_only_a_volume_that_is_reserved_for_it(case):
+    name, waiting = f"mcs-c3-{uuid.uuid4()}", guest()
+    waiting["metadata"]["name"] = name
+    await case.agent.create(case.claims, waiting)
+    spec = {**SPEC, "capacity": {"storage": "1Gi"}, "hostPath": {"path": "/private"}}
+    await case.admin.create(VOLUMES, meta(name=case.name) | {"spec": spec})
+    await case.admin.wait(f"{VOLUMES}/{case.name}", in_phase("Available"))
+
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]
+    await case.admin.create(path(case.name), plain("user", case.name, volumes=volumes))
+    await case.admin.wait(path(case.name, "user"), lambda pod: "mcs-guest-volumes" in str(pod))
+
+    reservation = {"spec": {"claimRef": {"namespace": case.name, "name": name}}}
+    await case.admin.merge(f"{VOLUMES}/{case.name}", reservation)
+    await case.admin.wait(f"{case.claims}/{name}", in_phase("Bound"))
+
+
 async def test_an_ephemeral_volume_cannot_pose_as_a_guest_claim(case):
     template = meta(labels=guest(state="used")["metadata"]["labels"]) | {"spec": claim()["spec"]}
     volumes = [{"name": "u", "ephemeral": {"volumeClaimTemplate": template}}]
