@@ -4,8 +4,9 @@ Before a target creates a delegate, it lists the placement as a *user* on the gu
 is abandoned only if it is provably empty. If any evidence is missing, the claim counts as used
 (invariant I17).
 
-Each entry names the leader that wrote it, and a leader trusts only its own entries. While no agent
-is running, a delegate can start, write and disappear without a trace in the log.
+While no agent is watching, a delegate can start, write and disappear without a trace in the log.
+Each entry therefore permits only one delegate, and names the leader that wrote the entry. A new
+leader adds its own entry before it creates the delegate again.
 """
 
 from __future__ import annotations
@@ -31,14 +32,16 @@ def get_user_placement_id(user: str) -> str:
 def has_left_no_data(user: str, placements: Mapping[str, Placement], leader: str) -> bool:
     """Return whether the log proves that a listed placement ended without starting a container."""
     placement = placements.get(get_user_placement_id(user))
-    if placement is None or format_guest_user(placement, leader) != user:
+    if placement is None:
         return False
     is_over = placement.stage.is_final and placement.end is not End.UNKNOWN
     if not (is_over and placement.ended_without_running):
         return False
     seen = placement.seen
     if seen is None:
-        return placement.end in {None, End.NEVER_CREATED}
+        # Only the leader that wrote the entry can know that it never created the delegate.
+        is_own_entry = format_guest_user(placement, leader) == user
+        return is_own_entry and placement.end in {None, End.NEVER_CREATED}
     return not seen.node or is_ended_by_kubelet(seen)
 
 
@@ -61,13 +64,16 @@ def decide_guest_state(
     """
     if state in {GuestState.USED, GuestState.ABANDONED}:
         return state
-    known = [placements[id] for id in map(get_user_placement_id, users) if id in placements]
+    ids = [get_user_placement_id(each) for each in users]
+    known = [placements[id] for id in ids if id in placements]
     can_have_data = state is GuestState.OPEN and has_volume
     if can_have_data and any(each.started for each in known):
         return GuestState.USED
     if any(not each.stage.is_final for each in known):
         return state
-    is_proven_empty = bool(users) and all(
+    # A placement with two entries may have had two delegates, of which the log shows only one.
+    is_listed_once = bool(users) and len(set(ids)) == len(ids)
+    is_proven_empty = is_listed_once and all(
         has_left_no_data(each, placements, leader) for each in users
     )
     return GuestState.USED if can_have_data and not is_proven_empty else GuestState.ABANDONED

@@ -17,7 +17,9 @@ _EDITS = {
         ClaimResponder._mount_new_claim, "await self._verify_hold(claim, patch)", '""'
     ),
     "a guest claim counts as empty if an earlier leader created its pod": Edit(
-        has_left_no_data, "!= user:\n        return False", "!= user:\n        return True"
+        has_left_no_data,
+        "is None:\n        return False",
+        "is None or format_guest_user(placement, leader) != user:\n        return True",
     ),
     "a guest claim counts as empty if no start was reported": Edit(
         has_left_no_data, "is_over = ", "return not placement.started\n    is_over = "

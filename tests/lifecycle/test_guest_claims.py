@@ -70,10 +70,15 @@ def test_without_evidence_every_mountable_volume_is_kept(users, state, has_volum
     assert decide_guest_state(state, users, {}, leader="7", has_volume=has_volume) is expected
 
 
-def test_the_log_proves_nothing_about_a_user_of_an_earlier_leader():
-    placements = {"a.1": Placement(id="a.1", uid="a", attempt=1, **WITHDRAWN)}
+@pytest.mark.parametrize(
+    ("users", "changes", "expected"),
+    [
+        pytest.param(["a.1@6"], {}, ABANDONED, id="its only delegate was observed"),
+        pytest.param(["a.1@6", "a.1@7"], {}, USED, id="it may have had two delegates"),
+        pytest.param(["a.1@6"], {"seen": None, "end": End.NEVER_CREATED}, USED, id="not observed"),
+    ],
+)
+def test_an_earlier_leader_may_have_created_a_delegate_that_the_log_lacks(users, changes, expected):
+    placements = {"a.1": Placement(id="a.1", uid="a", attempt=1, **WITHDRAWN | changes)}
 
-    assert (
-        decide_guest_state(OPEN, ["a.1@6", "a.1@7"], placements, leader="7", has_volume=True)
-        is USED
-    )
+    assert decide_guest_state(OPEN, users, placements, leader="7", has_volume=True) is expected

@@ -46,11 +46,13 @@ class GuestPreparation:
     """The progress of preparing the guest claims of one placement.
 
     Attributes:
+        user: The entry with which the guest claims list the placement.
         guests: The name of each guest claim that is ready, by the name of the source's claim.
         error: The reason why the last attempt has failed, if a retry may succeed.
     """
 
     placement: Placement
+    user: str
     guests: dict[str, str] = field(default_factory=dict)
     rejection: DelegateRejected | None = None
     error: str = ""
@@ -79,9 +81,17 @@ class GuestClaimCreator:
     def prepare(self, placement: Placement) -> GuestPreparation:
         """Start to prepare a placement's guest claims if necessary, and return the progress."""
         if placement.id not in self._preparations:
-            self._preparations[placement.id] = GuestPreparation(placement)
-            self._queue.add(placement.source, placement.id)
+            self._start(placement, self._leader)
         return self._preparations[placement.id]
+
+    def prepare_retry(self, placement: Placement) -> None:
+        """List a placement on its guest claims a second time, because it may get two delegates."""
+        self._start(placement, f"{self._leader}-retry")
+
+    def _start(self, placement: Placement, writer: str) -> None:
+        user = format_guest_user(placement, writer)
+        self._preparations[placement.id] = GuestPreparation(placement, user)
+        self._queue.add(placement.source, placement.id)
 
     def forget(self, placement: str) -> None:
         """Drop the state of a placement that has ended."""
@@ -93,7 +103,7 @@ class GuestClaimCreator:
             return
         for claim in progress.list_unprepared_claims():
             try:
-                progress.guests[claim] = await self._prepare_claim(progress.placement, claim)
+                progress.guests[claim] = await self._prepare_claim(progress, claim)
             except ClusterError as error:
                 progress.error = f"cannot use PersistentVolumeClaim {claim}: {error.message}"
                 if not isinstance(error, Forbidden | Invalid):
@@ -104,13 +114,14 @@ class GuestClaimCreator:
                 break
         self._notify(id)
 
-    async def _prepare_claim(self, placement: Placement, claim: str) -> str:
+    async def _prepare_claim(self, progress: GuestPreparation, claim: str) -> str:
         """Return the name of the guest claim that a delegate may mount instead of `claim`.
 
         Raises:
             Forbidden: The delegate cannot use the claim in this cluster.
             ClusterError: A retry may succeed.
         """
+        placement = progress.placement
         if not self._context.storage.is_available:
             raise Conflict(f"the agent of {placement.target} cannot list PersistentVolumes")
         answer = await self._ask_source(placement, claim)
@@ -122,7 +133,7 @@ class GuestClaimCreator:
         if guest is None or guest.metadata.uid != answer.guest_uid:
             raise Forbidden(f"its guest claim {name} no longer exists in {placement.target}")
         if get_guest_state(guest, self._keys) is not GuestState.USED:
-            await self._open(guest, placement)
+            await self._open(guest, progress.user)
         return name
 
     async def _ask_source(
@@ -174,17 +185,17 @@ class GuestClaimCreator:
                 VOLUME_CLAIMS, manifest, namespace=placement.namespace
             )
 
-    async def _open(self, guest: PersistentVolumeClaim, placement: Placement) -> None:
+    async def _open(self, guest: PersistentVolumeClaim, user: str) -> None:
         """List a placement on a guest claim, so that a concurrent attempt to abandon it fails."""
         self._refuse_existing_volume(guest)
         is_open = get_guest_state(guest, self._keys) is GuestState.OPEN
         earlier = list_guest_users(guest, self._keys) if is_open else []
-        users = {*earlier, format_guest_user(placement, self._leader)}
+        users = {*earlier, user}
         if len(users) > MAX_USERS:
             raise Conflict(f"{MAX_USERS} other pods are already waiting for its volume")
         patch = build_state_patch(guest, GuestState.OPEN, self._keys, sorted(users))
         await self._cluster.patch(
-            VOLUME_CLAIMS, guest.metadata.name, patch, namespace=placement.namespace
+            VOLUME_CLAIMS, guest.metadata.name, patch, namespace=guest.metadata.namespace
         )
 
     def _refuse_existing_volume(self, guest: PersistentVolumeClaim) -> None:

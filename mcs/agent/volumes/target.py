@@ -28,8 +28,11 @@ class GuestClaimControllers:
 
     def on_unanswered_create(self, placement: Placement) -> None:
         """Keep the volumes of a delegate that could run and disappear during a gap in the watch."""
-        for name in self.creator.prepare(placement).guests.values() if placement.claims else ():
+        if not placement.claims:
+            return
+        for name in self.creator.prepare(placement).guests.values():
             self._states.mark_uncertain(placement.namespace, name)
+        self.creator.prepare_retry(placement)
 
     async def run(self, notify: Callable[[str], None]) -> None:
         """Run until cancelled, and pass each placement whose claims are prepared to `notify`."""

@@ -4,6 +4,8 @@ import asyncio
 
 import pytest
 
+from mcs.errors import Unreachable
+from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUMES
 from mcs.settings import SOURCE
 from mcs.testing.kubelet import PodStartFailure
@@ -35,11 +37,12 @@ async def test_racing_first_pods_get_one_volume(rival, delay_s):
 
 
 @pytest.mark.parametrize("pods", [1, 2])
-@pytest.mark.parametrize("fault", ["provisioner", "image", "provisioner and restart"])
-async def test_pods_that_start_in_no_target_get_their_volume_in_the_source(fault, pods):
+@pytest.mark.parametrize("fault", ["provisioner", "image"])
+@pytest.mark.parametrize("restart", [False, True])
+async def test_pods_that_start_in_no_target_get_their_volume_in_the_source(fault, pods, restart):
     async with VolumeFederation().running() as world:
         for target in (world.c2, world.c3):
-            if "provisioner" in fault:
+            if fault == "provisioner":
                 target.provisioner.failure = "out of disks"
             else:
                 target.kubelet.trouble = PodStartFailure.IMAGE
@@ -51,13 +54,39 @@ async def test_pods_that_start_in_no_target_get_their_volume_in_the_source(fault
             await world.c1.create_pod(f"a{number}", to="")
         await asyncio.sleep(10)
         holder = get_claim(world)["metadata"]["labels"][KEYS.volume_cluster_label]
-        for name in ("c1", holder) if "restart" in fault else ():
+        for name in ("c1", holder) if restart else ():
             await world.kill(name)
             world.start(name)
         await asyncio.sleep(200)
 
         assert list_disks(world) == [("c1", pods)]
         assert world.c2.objects(VOLUME_CLAIMS) == world.c3.objects(VOLUME_CLAIMS) == []
+
+
+@pytest.mark.parametrize("restart", [False, True])
+async def test_a_volume_is_kept_if_an_unanswered_request_may_have_created_a_delegate(restart):
+    errors = [Unreachable("timeout")]
+
+    async def drop_first_pod(request):
+        if (request.verb, request.kind) == ("create", PODS) and errors:
+            raise errors.pop()
+
+    async with VolumeFederation().running() as world:
+        await world.set_target_consent("c3", None)
+        world.c2.kubelet.trouble, world.c2.before = PodStartFailure.IMAGE, drop_first_pod
+        for node in world.c1.nodes:
+            await world.c1.create_pod(node, (), cpu="4", run_s=15, nodeName=node)
+        await asyncio.sleep(2)
+        await world.c1.create_claim()
+        await world.c1.create_pod("a", to="")
+        await asyncio.sleep(10)
+        if restart:
+            await world.kill("c2")
+            world.start("c2")
+        await asyncio.sleep(200)
+
+        assert list_disks(world) == [("c2", 0)]
+        assert get_claim(world)["status"]["phase"] == "Bound"
 
 
 async def test_a_claim_does_not_follow_without_the_policy_that_enforces_its_hold():
