@@ -112,10 +112,15 @@ class NatsLogin(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CredentialsFolder:
-    """The NATS credentials folder at `path`. Nothing is written until `update` is called."""
+    """The NATS credentials folder at `path`. Nothing is written until `update` is called.
+
+    Attributes:
+        url_override: The URL that the current command uses instead of `local_url`. It is not saved.
+    """
 
     def __init__(self, path: Path) -> None:
         self.path = path
+        self.url_override = ""
         self.server = path / "server"
 
     @property
