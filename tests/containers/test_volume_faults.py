@@ -1,7 +1,6 @@
 """A claim never loses its data or gets a second volume, on real kubelets and real disks."""
 
 import asyncio
-import shutil
 
 import pytest
 
@@ -9,20 +8,23 @@ from mcs.kubernetes.volumes.locations import format_guest_name
 from tests.containers.agent_crashes import kill_at_each_step
 from tests.containers.volumes import (
     CLAIMS,
-    KEYS,
     LIMIT_S,
     READ,
     VOLUMES,
     WRITE,
     build_claim,
     build_pod,
+    check_data_and_delete,
     collect_output,
     fill_remote_claim,
     list_disks,
     read_checksums,
+    restart_mcs,
     run_pod,
     start_clusters,
+    stop_mcs_and_erase_log,
     wait_for_cleanup,
+    wait_for_hold,
     wait_for_phase,
 )
 from tests.control_planes.pods import path
@@ -40,22 +42,6 @@ pytestmark = [
 def federation():
     with start_clusters() as started:
         yield started
-
-
-async def wait_for_hold(source, name):
-    def names_target(claim):
-        return KEYS.volume_cluster_label in claim["metadata"].get("labels", {})
-
-    await source.api.wait(f"{CLAIMS}/{name}", names_target, LIMIT_S)
-
-
-async def check_data_and_delete(federation, claim, checksum):
-    """Check that a new pod reads the only volume of a claim, and that a deletion still works."""
-    source, name = federation.planes["source"], claim["metadata"]["name"]
-    assert await run_pod(source, build_pod(f"{name}-reader", name, READ)) == checksum
-    assert read_checksums(federation, claim) == [("target", checksum)]
-    await source.api.delete(f"{CLAIMS}/{name}")
-    await wait_for_cleanup(federation, claim)
 
 
 async def test_a_retained_volume_outlives_its_claim_and_binds_to_a_new_claim(federation):
@@ -170,22 +156,11 @@ async def test_data_survives_if_an_agent_is_killed_at_each_step(federation, clus
     }
 
 
-async def stop_mcs_and_erase_log(federation):
-    for process in (federation.scheduler, *federation.agents.values(), federation.nats):
-        process.kill()
-    shutil.rmtree(federation.nats.store / "jetstream")
-    await federation.nats.start()
-
-
 async def test_data_survives_the_loss_of_the_event_log(federation):
     claim, checksum = await fill_remote_claim(federation.planes["source"], "lost-log")
 
     await stop_mcs_and_erase_log(federation)
-    await federation.mcs("streams", "apply")
-    await federation.scheduler.start()
-    for name, plane in federation.planes.items():
-        await plane.kubectl("delete", "--namespace=mcs-system", "lease/mcs-agent")
-        await federation.agents[name].start()
+    await restart_mcs(federation)
 
     await check_data_and_delete(federation, claim, checksum)
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import hashlib
+import shutil
 from contextlib import contextmanager
 
 from mcs.names import Keys, format_virtual_node_name
@@ -21,9 +22,9 @@ WRITE = f"head -c 1000000 /dev/urandom >>/data/file && {READ}"
 
 
 @contextmanager
-def start_clusters(**options):
-    """Start the two clusters, and close them at the end of the `with` block."""
-    federation = Federation("source", "target", volumes=True, **options)
+def start_clusters(*more, **options):
+    """Start the two clusters and any others, and close them at the end of the `with` block."""
+    federation = Federation("source", "target", *more, volumes=True, **options)
     try:
         asyncio.run(federation.start())
         yield federation
@@ -100,22 +101,55 @@ def read_checksums(federation, claim):
 
 async def list_remote_objects(federation, claim):
     """Return the names of the placeholder, guest claim, remote volume and disk of a claim."""
-    source, target = federation.planes.values()
+    source, *targets = federation.planes.values()
     names = [
-        folder.name for cluster, folder in list_disks(federation, claim) if cluster == "target"
+        folder.name for cluster, folder in list_disks(federation, claim) if cluster != "source"
     ]
-    names += [item["metadata"]["name"] for item in await target.api.items(CLAIMS)]
-    names += [item["spec"]["claimRef"]["name"] for item in await target.api.items(VOLUMES)]
+    for target in targets:
+        guests = await target.api.items("/api/v1/persistentvolumeclaims")
+        names += [item["metadata"]["name"] for item in guests]
+        names += [item["spec"]["claimRef"]["name"] for item in await target.api.items(VOLUMES)]
     volumes = await source.api.items(VOLUMES)
     names += [item["metadata"]["name"] for item in volumes if "csi" in item["spec"]]
     return [name for name in names if claim["metadata"]["uid"] in name]
 
 
 async def wait_for_cleanup(federation, claim):
-    """Wait until the target has nothing left of a claim, and the source has no placeholder."""
+    """Wait until the targets have nothing left of a claim, and the source has no placeholder."""
     await eventually(
         lambda: list_remote_objects(federation, claim),
         accept=lambda names: not names,
         what=f"the removal of the remote volume of {claim['metadata']['name']}",
         timeout_s=LIMIT_S,
     )
+
+
+async def wait_for_hold(source, name):
+    def names_target(claim):
+        return KEYS.volume_cluster_label in claim["metadata"].get("labels", {})
+
+    await source.api.wait(f"{CLAIMS}/{name}", names_target, LIMIT_S)
+
+
+async def check_data_and_delete(federation, claim, checksum):
+    """Check that a new pod reads the only volume of a claim, and that a deletion still works."""
+    source, name = federation.planes["source"], claim["metadata"]["name"]
+    assert await run_pod(source, build_pod(f"{name}-reader", name, READ)) == checksum
+    assert read_checksums(federation, claim) == [("target", checksum)]
+    await source.api.delete(f"{CLAIMS}/{name}")
+    await wait_for_cleanup(federation, claim)
+
+
+async def stop_mcs_and_erase_log(federation):
+    for process in (federation.scheduler, *federation.agents.values(), federation.nats):
+        process.kill()
+    shutil.rmtree(federation.nats.store / "jetstream")
+    await federation.nats.start()
+
+
+async def restart_mcs(federation):
+    await federation.mcs("streams", "apply")
+    await federation.scheduler.start()
+    for name, plane in federation.planes.items():
+        await plane.kubectl("delete", "--namespace=mcs-system", "lease/mcs-agent")
+        await federation.agents[name].start()

@@ -44,6 +44,16 @@ async def start_local_path_provisioner(plane: ControlPlane) -> None:
     await process.start()
 
 
+async def use_shared_file_system(plane: ControlPlane) -> None:
+    """Restart the provisioner so that new volumes allow ReadWriteMany and have no node affinity."""
+    config_map = _build_config_map(plane)
+    config = {"sharedFileSystemPath": str(get_disks_folder(plane))}
+    config_map["data"]["config.json"] = json.dumps(config)
+    await plane.apply(config_map)
+    plane.processes[PROGRAM].kill()
+    await plane.processes[PROGRAM].start()
+
+
 def get_disks_folder(plane: ControlPlane) -> Path:
     """Return the folder that contains the volumes of a cluster."""
     return plane.folder / "disks"
