@@ -132,3 +132,4 @@ async def test_a_stuck_member_shows_the_state_of_its_group_in_an_event(monkeypat
         await submit_gang(world)
 
         await eventually(lambda: list_warned_pods() == {"last"})
+        await eventually(lambda: "mcs why last -n default" in str(world.source.objects(EVENTS)))

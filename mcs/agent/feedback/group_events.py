@@ -16,7 +16,7 @@ from typing import Final
 from mcs.agent.context import AgentContext
 from mcs.events import Decision, Observation
 from mcs.events.decisions import GroupChanged, PodPlaced
-from mcs.lifecycle.group_text import format_recovery
+from mcs.lifecycle.group_text import format_recovery, format_why_command
 from mcs.lifecycle.user_messages import MAX_MESSAGE, ProxyNotice
 from mcs.names import PodKey
 from mcs.ports import StoredMessage
@@ -71,6 +71,9 @@ class GroupStateReporter:
         placement = self._ledger.get_live_placement(event.uid)
         if placement is not None and (event.recovery.obstacle or not placement.started):
             message = f"its group {format_recovery(event.recovery, event.namespace, event.name)}"
+            if event.recovery.is_overdue:
+                command = format_why_command(event.namespace, event.name)
+                message += f". For advice, run `kubectl {command}`"
             reason = f"Group{event.recovery.state.capitalize()}"
             # Include the decision's sequence, so that a group that returns to an earlier state gets
             # a new Event. The newest Event thus always shows the current state.
