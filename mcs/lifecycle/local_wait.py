@@ -116,6 +116,7 @@ class WaitView(msgspec.Struct, frozen=True, kw_only=True):
         has_scheduler: Whether a scheduler is active. This is checked only while
             `is_kept_out_by_scheduler` is true for the pod.
         readmitted_s: The time since `is_kept_out_by_scheduler` was last true for the pod.
+        is_elected_by_claim: Whether mcs elected the pod only because it mounts a remote claim.
     """
 
     log: ProxyView
@@ -132,6 +133,7 @@ class WaitView(msgspec.Struct, frozen=True, kw_only=True):
     exhausted: frozenset[str] = frozenset()
     has_scheduler: bool = True
     readmitted_s: float = math.inf
+    is_elected_by_claim: bool = False
 
 
 class WaitLocally(msgspec.Struct, frozen=True):
@@ -372,6 +374,10 @@ def is_lasting_exclusion(verdict: Verdict | None) -> bool:
 
 def _is_source_permitted(view: WaitView, deferred: PodDeferred | None) -> bool:
     """Return whether both the pod's own rules and the operator allow it to run in its source."""
+    if view.is_elected_by_claim:
+        # The user created an ordinary pod. If its claim is recreated, the pod must be able to run
+        # in its source again, even if that cluster is cordoned or is not a target.
+        return True
     if deferred is None or not view.may_stay:
         return view.may_stay
     verdict = deferred.reasons.get(view.source)

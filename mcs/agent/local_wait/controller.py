@@ -16,6 +16,7 @@ from typing import Final, assert_never
 
 import msgspec
 
+from mcs.admission.claim_election import ELECTED_BY_CLAIM
 from mcs.admission.hold_policy import HOLD_POLICY
 from mcs.agent.context import AgentContext
 from mcs.agent.feedback.feedback import ProxyFeedbackController
@@ -281,11 +282,13 @@ class LocalWaitController:
         age_s = measure_age_s(pod.metadata.creation_timestamp, self._clock.now())
         grow_after_s = context.cluster_status.grow_after_s
         is_gated = get_pod_state(pod, self._keys) is PodState.GATED
+        election = (pod.metadata.annotations or {}).get(self._keys.elect_annotation, "")
         is_new = is_gated and not (view.idle_s or log.latest or view.is_off)
         return msgspec.structs.replace(
             view,
             # A new gated pod is the common case. Its spec is parsed only if the pod has to wait.
             may_stay=is_new or self._may_stay(pod),
+            is_elected_by_claim=election.startswith(ELECTED_BY_CLAIM) and not is_gated,
             age_s=age_s,
             scale_up_in_s=grow_after_s - age_s if grow_after_s else -math.inf,
             falls_back=context.settings.falls_back,

@@ -61,6 +61,28 @@ async def test_a_plain_pod_follows_its_claim_promptly(roles, owner):
 
 
 @ROLES
+@pytest.mark.parametrize("is_recreated", [False, True])
+async def test_a_plain_pod_that_waits_for_a_full_target_starts_where_its_claim_is(
+    roles, is_recreated
+):
+    async with VolumeFederation(roles).running() as world:
+        await store_claim_in_c2(world)
+        await world.set_source_consent(None)
+        await world.c1.remove(PODS, "first")
+        for node in world.c2.nodes:
+            await world.c2.create_pod(node, (), cpu="4", run_s=90, nodeName=node)
+        await asyncio.sleep(2)
+        await world.c1.create_pod("plain")
+        await asyncio.sleep(30)
+        if is_recreated:
+            await world.c1.remove(VOLUME_CLAIMS, "data")
+            await world.c1.create_claim()
+
+        pod = await world.c1.wait_for_phase(PODS, "plain", "Running")
+        assert pod["spec"]["nodeName"] in (world.c1.nodes if is_recreated else ["mcs-c2"])
+
+
+@ROLES
 async def test_a_pod_that_waited_for_a_held_claim_follows(roles):
     async with VolumeFederation(roles).running() as world:
         world.c2.provisioner.delay_s = 30
