@@ -184,7 +184,9 @@ async def check_nothing_needs_mcs(sites: Sequence[InstallationSite]) -> None:
         problems.append(
             f"these claims need mcs to reach their data:{format_remote_claims(claims)}\n"
             "Copy the data that you need, and delete the claims. With --delete-pods, the claims "
-            f"and their data are kept, but their pods cannot start until you {_REINSTALL}"
+            f"and their data are kept, but their pods cannot start until you {_REINSTALL}. "
+            "If a listed claim no longer exists, its target has retained the data: see "
+            "`mcs get claims -A -o wide`"
         )
     if problems:
         raise BadSettings("\n".join(problems))

@@ -62,6 +62,7 @@ async def explain_by_name(
             raise BadSettings(f"--compare needs a pod: name one, such as {rows[0].name}")
         if rows:
             return answer_for_log_reader(state, reference, rows, moment.time_ns)
+    _reject_claim(name)
     problem = _describe_missing_name(state, name, cluster, missing_pod)
     raise NotInLog(problem + format_switched_off_note(state, cluster))
 
@@ -91,7 +92,18 @@ async def explain_through_cluster(
                 typed = f"{reference.kind}/{reference.name}"
                 if answer.workload is None or answer.workload.workload != typed:
                     return answer
+        _reject_claim(name)
         raise
+
+
+def _reject_claim(name: NameArgument) -> None:
+    """Raise `NotInLog` with the right command if an unmatched argument names a claim."""
+    for each in name.meanings:
+        if each.kind.lower().removesuffix("s") in {"pvc", "persistentvolumeclaim"}:
+            raise NotInLog(
+                f"{each.kind}/{each.name} is not a pod or a workload: name a pod that mounts the "
+                f"claim, or run `mcs get claims {each.name} -n {each.namespace} -o wide`"
+            )
 
 
 def _describe_missing_name(

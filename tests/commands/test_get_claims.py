@@ -122,3 +122,8 @@ async def test_access_to_all_namespaces_also_shows_the_retained_data_of_that_sou
 
     assert {row.source for row in rows} == {"c1"}
     assert [row.guest for row in rows if row.status == "Retained"] == ["mcs-c1-secret-old"]
+
+
+@pytest.mark.parametrize("name", ["pvc/data", "persistentvolumeclaim data"])
+def test_why_refers_to_get_for_a_claim(run, log, name):
+    assert "mcs get claims data -n default -o wide" in run("why", *name.split(), "--log", log)[2]

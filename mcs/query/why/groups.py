@@ -20,6 +20,7 @@ from mcs.lifecycle.group_text import (
 from mcs.lifecycle.local_wait import FOLLOW_GROUP_S
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.projections.volumes import is_claim_settled, list_following_claims
 from mcs.query.why.answer import Obstacle
 from mcs.text.amounts import format_duration
 
@@ -60,6 +61,38 @@ class GroupDiagnosis:
             (f"Follow the rollout with `{command}`.",),
         )
 
+    def explain_scattered_claims(self) -> Obstacle | None:
+        """Explain a group that must run in one cluster, but has volumes in several clusters."""
+        claims = self._locate_claims()
+        if len({*claims.values()}) < 2 or self._members.may_span_clusters:
+            return None
+        return Obstacle(
+            f"Its group {self._name} must run in one cluster, but {_format_locations(claims)}.",
+            (
+                "Copy the data into new claims in one cluster, and mount those claims.",
+                self._suggest_new_volumes(claims),
+            ),
+        )
+
+    def _locate_claims(self) -> dict[str, str]:
+        """Return the target of each claim of the group's members that can no longer move."""
+        state, proxies = self._state, self._state.backlog.proxies
+        return {
+            key.name: claim.cluster
+            for uid in self._members.declared
+            if uid in proxies and uid not in self._members.ended
+            for key, claim in list_following_claims(state, proxies[uid]).items()
+            if is_claim_settled(state, key, claim)
+        }
+
+    def _suggest_new_volumes(self, claims: dict[str, str]) -> str:
+        words = ("delete", "pvc", *sorted(claims), "--wait=false")
+        command = format_kubectl(self._proxy.namespace, *words)
+        return (
+            f"To DELETE the data and start again in any cluster, run `{command}`. Then delete the "
+            "workload, and create the workload and its claims again."
+        )
+
     def explain_wait(self) -> Obstacle | None:
         """Explain why the whole group waits, if more free capacity would not be enough."""
         state, proxy = self._state, self._proxy
@@ -88,6 +121,15 @@ class GroupDiagnosis:
             return None
         problem = "runs only in part" if group.runs_in_part else "is split across clusters"
         summary, members = f"Its group {self._name} {problem}", self._describe_members()
+        if claims := self._locate_claims():
+            return Obstacle(
+                f"{summary}. It cannot move, because {_format_locations(claims)}.",
+                (
+                    f"Make room or fix the cause in {', '.join(sorted({*claims.values()}))}.",
+                    self._suggest_new_volumes(claims),
+                ),
+                members,
+            )
         if state.features.group_recovery and not state.policy.restart_after_s:
             old = [each for each in group.active if each.is_immovable]
             restart = format_manual_restart(plan_manual_restart(group, old), self._proxy.namespace)
@@ -177,3 +219,9 @@ class GroupDiagnosis:
             )
         command = format_kubectl(namespace, "describe", workload)
         return [*advice, f"Look for errors, such as an exceeded quota, with `{command}`."]
+
+
+def _format_locations(claims: dict[str, str]) -> str:
+    """Name one claim in each cluster, because a large group can have hundreds of claims."""
+    examples = {cluster: name for name, cluster in sorted(claims.items(), reverse=True)}
+    return ", ".join(f"claim {name} is in {cluster}" for cluster, name in sorted(examples.items()))

@@ -25,7 +25,8 @@ from mcs.projections.prospective_nodes import build_prospective_node
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.projections.volumes import list_following_claims
-from mcs.quantities import PODS
+from mcs.quantities import MEMORY, PODS, render
+from mcs.projections.tenancy import get_source_rule
 from mcs.query.status.stuck_pods import get_unreachable_reason
 from mcs.query.why.answer import ClusterAnswer, ClusterResult, Obstacle
 from mcs.query.why.cluster_results import ClassifiedVerdict, classify_clusters, sort_clusters
@@ -112,7 +113,12 @@ class PendingPodDiagnosis:
         if obstacle is None and (recovery := group.explain_restart()):
             return recovery
         if obstacle is None and not self._permanent.could_ever_run:
-            obstacle = group.explain_outdated_member() or self._explain_permanent_obstacle()
+            obstacle = (
+                group.explain_outdated_member()
+                or group.explain_scattered_claims()
+                or self._explain_storage_limit()
+                or self._explain_permanent_obstacle()
+            )
         obstacle = obstacle or group.explain_wait() or self._explain_temporary_obstacle()
         obstacle = group.add_next_step(obstacle)
         pin = "" if self._find_volume_cluster() else self._proxy.pinned_to
@@ -156,6 +162,22 @@ class PendingPodDiagnosis:
             return Obstacle(summary, (RUN_CHECK,))
         if not self._clusters:
             return Obstacle("No target cluster has joined the federation.", (RUN_CHECK,))
+        return None
+
+    def _explain_storage_limit(self) -> Obstacle | None:
+        """Explain that a cluster with large enough nodes has no room for the new claims."""
+        source = self._proxy.source
+        for cluster in self._clusters:
+            name, verdict = cluster.name, cluster.row.verdict
+            is_over = isinstance(verdict, Excluded) and verdict.reason is Exclusion.STORAGE_LIMIT
+            if is_over and self._list_large_nodes(cluster):
+                limit = get_source_rule(self._state, name, source).storage_limit or 0
+                free = max(limit - self._state.objects.guests.sizes[source, name], 0)
+                sizes = f"{render(MEMORY, limit)}, of which {render(MEMORY, free)} is free"
+                return Obstacle(
+                    f"In {name}, it is {cluster.text}.",
+                    details=(f"The storage limit of {name} for {source} is {sizes}.",),
+                )
         return None
 
     def _explain_permanent_obstacle(self) -> Obstacle:

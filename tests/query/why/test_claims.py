@@ -6,7 +6,9 @@ from mcs.events.observations import ObjectObserved, OperatorAction
 from mcs.query.listings.pods import list_pods
 from mcs.query.pods.references import PodOrWorkload
 from mcs.query.why.answers import answer_in_namespace
-from tests.log_builder import World, node, pod, proxy
+from tests.support.partial_groups import SET
+from tests.decisions.volume_world import VolumeWorld
+from tests.log_builder import GIB, World, node, pod, proxy
 from tests.support.volume_reports import claim, consent, lose, mounts, offer_storage, only_on, store
 
 
@@ -122,3 +124,48 @@ def test_a_held_claim_restricts_the_explanation_to_its_cluster(world):
 
     assert explain(world, "data", cpu=2000).clusters[0].cluster == "c2"
     assert list_pods(world.state)[0].reason == "needs more cpu than any node has in c2"
+
+
+def explain_member(world, uid):
+    name = PodOrWorkload(namespace="default", name=world.state.backlog.proxies[uid].name)
+    return answer_in_namespace(world.state, "c1", name).pod
+
+
+def test_a_gang_over_the_storage_limit_is_told_the_sizes_instead_of_to_add_nodes():
+    world = VolumeWorld(0, 9)
+    offer_storage(world, "c2", storage_limit=2 * GIB)
+    store(world, "old")
+    world.create("a", size=2, dependencies=mounts("data"))
+    world.create("b", size=2, dependencies=mounts("logs"))
+    world.place()
+
+    answer = explain_member(world, "a")
+
+    assert "over storage limit" in answer.summary
+    assert "The storage limit of c2 for c1 is 2Gi, of which 1Gi is free." in answer.details
+    assert not answer.advice
+
+
+def test_a_group_with_a_used_volume_is_not_promised_a_move():
+    world, member = VolumeWorld(0, 1), {"size": 1, "owner": "StatefulSet/a", "group": SET}
+    world.store_in("c2")
+    world.create("a", dependencies=mounts("data"), **member)
+    world.place()
+    world.report("a")
+    world.create("b", dependencies=mounts("logs"), **member)
+    world.place()
+
+    answer = explain_member(world, "b")
+
+    assert "cannot move, because claim data is in c2" in " ".join(answer.details)
+    assert "delete pvc data --wait=false" in answer.advice[1]
+
+
+def test_a_gang_whose_claims_are_in_different_clusters_is_not_told_to_add_nodes():
+    world = VolumeWorld(0, 9, 9)
+    for uid, name, cluster in (("a", "data", "c2"), ("b", "logs", "c3")):
+        world.store_in(cluster, name)
+        world.create(uid, size=2, dependencies=mounts(name))
+    world.place()
+
+    assert "claim data is in c2, claim logs is in c3" in explain_member(world, "a").summary
