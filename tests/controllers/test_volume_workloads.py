@@ -110,13 +110,14 @@ async def test_the_steps_of_argos_ci_example_share_a_remote_volume(federation, r
         await wait_for_cleanup(federation, claim)
 
 
-async def test_the_tasks_of_a_tekton_pipeline_share_a_remote_workspace(federation):
+@pytest.mark.parametrize("verb", ["label", "patch"], ids=["assistant", "no-assistant"])
+async def test_the_tasks_of_a_tekton_pipeline_share_a_remote_workspace(federation, verb):
     source = federation.planes["source"]
-    [patch] = [words for words in commands(get_recipe_page("tekton")) if "patch" in words]
+    [command] = [words for words in commands(get_recipe_page("tekton")) if verb in words]
     async with Tekton(source) as tekton:
         # A restart ensures that the controller has read the setting.
         async with keep_stopped(tekton.process):
-            await source.kubectl(*patch[patch.index("patch") :])
+            await source.kubectl(*command[command.index(verb) :])
         await source.apply(recipe("tekton")[1])
         ended = await wait_for(
             federation,
@@ -125,9 +126,11 @@ async def test_the_tasks_of_a_tekton_pipeline_share_a_remote_workspace(federatio
             2 * LIMIT_S,
         )
 
+    await source.kubectl("label", "namespace", "default", f"{ELECT}-")
     assert condition(ended, "Succeeded")["status"] == "True", ended["status"]
     assert (await source.kubectl("logs", "share-read-pod")).strip() == "hello"
-    pods = await pods_of(source, "default", "tekton.dev/pipelineRun=share")
+    pods = await pods_of(source, "default", "tekton.dev/pipelineRun=share,tekton.dev/taskRun")
+    assert {"podAffinity" in pod["spec"].get("affinity", {}) for pod in pods} == {verb == "label"}
     assert [pod["spec"]["nodeName"] for pod in pods] == [REMOTE_NODE] * 2
     [name] = {
         volume["persistentVolumeClaim"]["claimName"]
