@@ -109,7 +109,7 @@ def find_data_cluster(state: ProjectionTables, pods: Iterable[Proxy]) -> str:
             clusters.add(claim.cluster)
         elif _is_following(state, key, claim):
             has_new_claim = True
-        elif not _is_shared(state, key):
+        elif not is_shared_storage(state, key):
             clusters.add(key.cluster)
     return clusters.pop() if has_new_claim and len(clusters) == 1 else ""
 
@@ -128,10 +128,11 @@ def _is_following(state: ProjectionTables, key: ClaimKey, claim: ReportedClaim) 
         return False
     # If a target has labeled a claim of the same name as shared storage, the data already exists.
     # A new volume would give some pods a separate, empty copy.
-    return not _is_shared(state, key)
+    return not is_shared_storage(state, key)
 
 
-def _is_shared(state: ProjectionTables, key: ClaimKey) -> bool:
+def is_shared_storage(state: ProjectionTables, key: ClaimKey) -> bool:
+    """Return whether any target has labeled a claim of the same name as having the same data."""
     shared = (
         state.objects.get_allowed_sources(cluster, CLAIM, key.name, key.namespace)
         for cluster in state.objects.clusters

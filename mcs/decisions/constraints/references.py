@@ -26,17 +26,19 @@ from mcs.events.constraints import Dependency
 from mcs.events.decisions import Excluded, Exclusion
 from mcs.events.object_values import AllowedSources, ReportedPriorityClass, find_default_class_name
 from mcs.events.tenancy import TAKEN_NAMES_SCOPE
+from mcs.events.volumes import ClaimState
 from mcs.kubernetes.kinds import ROLES
 from mcs.kubernetes.objects.dependencies import CLAIM, CLASS_KINDS, PRIORITY_CLASS, SERVICE_ACCOUNT
 from mcs.kubernetes.objects.referenced_objects import format_grant_access_command
 from mcs.kubernetes.pods.source_rules import DISPENSABLE_KINDS, can_be_bound_without
+from mcs.names import NAMESPACE_ENABLED, STORAGE_LABELS
 from mcs.projections.claim_indexes import ClaimKey
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey
 from mcs.projections.membership import ClusterMember
 from mcs.projections.objects import NAMESPACE, ReferencedObjects
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.projections.volumes import get_claim, list_following_claims
+from mcs.projections.volumes import get_claim, is_shared_storage, list_following_claims
 
 _IDENTITY_KINDS: Final = frozenset({SERVICE_ACCOUNT, ROLES.name})
 """The kinds of objects that a pod needs in order to use the API server of its target."""
@@ -126,7 +128,11 @@ def find_unusable_referenced_object(
         if reason := _check_reference(objects, needed, pods, target, is_local=is_local):
             if reason is Exclusion.SOURCE_NOT_ACCEPTED:
                 return _exclude_as_closed(needed.kind, needed.name, pods)
-            return _add_claim_problem(state, _build_exclusion(reason, needed, pods), needed, pods)
+            excluded = _build_exclusion(reason, needed, pods)
+            if needed.kind == CLAIM:
+                key = ClaimKey(pods.source, pods.namespace, needed.name)
+                excluded = _explain_claim(state, excluded, key, target)
+            return excluded
     return None
 
 
@@ -168,16 +174,21 @@ def _list_needs(state: State, pods: EquivalenceKey) -> tuple[Dependency, ...]:
     return tuple(each for each in pods.needs if each.kind != CLAIM or each.name not in following)
 
 
-def _add_claim_problem(
-    state: State, excluded: Excluded, needed: Dependency, pods: EquivalenceKey
-) -> Excluded:
-    """Extend a verdict with the reported reason why a claim must stay in its source cluster."""
-    if needed.kind != CLAIM or not state.features.volumes:
+def exclude_without_storage_consent(namespace: str, target: str) -> Excluded:
+    """Return a verdict with the command that lets a target store a namespace's new claims."""
+    command = f"kubectl label namespace {namespace} {STORAGE_LABELS}{target}={NAMESPACE_ENABLED}"
+    return Excluded(reason=Exclusion.STORAGE_NOT_ALLOWED, detail=command)
+
+
+def _explain_claim(state: State, excluded: Excluded, key: ClaimKey, target: str) -> Excluded:
+    """Return a more specific verdict if it is known why a claim must stay in its source cluster."""
+    if not state.features.volumes or (claim := get_claim(state, key)) is None:
         return excluded
-    claim = get_claim(state, ClaimKey(pods.source, pods.namespace, needed.name))
-    if claim is None or not claim.problem:
-        return excluded
-    return Excluded(reason=excluded.reason, detail=f"{excluded.detail}: {claim.problem}")
+    if claim.problem:
+        return Excluded(reason=excluded.reason, detail=f"{excluded.detail}: {claim.problem}")
+    if claim.state is ClaimState.NEW and not is_shared_storage(state, key):
+        return exclude_without_storage_consent(key.namespace, target)
+    return excluded
 
 
 def _check_reference(

@@ -30,6 +30,7 @@ from mcs.decisions.capacity.node_filter import intersect_required_affinity
 from mcs.decisions.capacity.node_fit import MAX_REPLICAS
 from mcs.decisions.constraints.constraint import Constraint, FleetView, Hint, PodBooking
 from mcs.decisions.constraints.hints import watch_namespace
+from mcs.decisions.constraints.references import exclude_without_storage_consent
 from mcs.decisions.policies.candidates import Column
 from mcs.events.constraints import NodeSelectorTerm
 from mcs.events.decisions import Excluded, Exclusion, Fits
@@ -42,7 +43,6 @@ from mcs.events.volumes import (
     choose_storage_class,
 )
 from mcs.kubernetes.consent import includes_target
-from mcs.names import NAMESPACE_ENABLED, STORAGE_LABELS
 from mcs.projections.claim_indexes import ClaimKey, list_claim_keys
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey, VerdictsByCluster
 from mcs.projections.groups import GroupKey
@@ -171,7 +171,7 @@ class VolumeConstraint(Constraint):
                 changed[name] = Excluded(reason=Exclusion.NODE_AFFINITY, detail=detail)
         for key, name in locations.items():
             if name not in self.fleet.clusters:
-                changed[name] = _exclude_as_unavailable(key, "its cluster is not a target anymore")
+                changed[name] = _exclude_as_unavailable(key, "its cluster is not a target now")
         return changed
 
     def _list_claims(self, pods: EquivalenceClass) -> dict[ClaimKey, ReportedClaim]:
@@ -193,13 +193,12 @@ class VolumeConstraint(Constraint):
         if target == key.cluster:
             return None
         if not includes_target(get_storage_targets(self.state, key.cluster, key.namespace), target):
-            label = f"{STORAGE_LABELS}{target}={NAMESPACE_ENABLED}"
-            command = f"kubectl label namespace {key.namespace} {label}"
-            return Excluded(reason=Exclusion.STORAGE_NOT_ALLOWED, detail=command)
+            return exclude_without_storage_consent(key.namespace, target)
         if self._choose_profile(key, claim, target) is not None:
             return None
-        needed = f"StorageClass {claim.storage_class}" if claim.storage_class else "a StorageClass"
-        detail = f"claim {key.scope} of {key.cluster} needs {needed}"
+        detail = f"no StorageClass is allowed for claim {key.scope}"
+        if claim.storage_class:
+            detail = f"claim {key.scope} of {key.cluster} needs StorageClass {claim.storage_class}"
         return Excluded(reason=Exclusion.STORAGE_NOT_OFFERED, detail=detail)
 
     def _choose_profile(

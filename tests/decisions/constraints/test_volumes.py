@@ -28,7 +28,11 @@ SHARED = ObjectObserved(kind="PersistentVolumeClaim", name="data", namespace="de
 IN_C2 = Excluded(
     reason=Exclusion.VOLUME_ELSEWHERE, detail="claim default/data is in c2", is_firm=True
 )
-NO_CLASS = excluded("storage-not-offered", "claim default/data of c1 needs a StorageClass")
+NO_CLASS = excluded("storage-not-offered", "no StorageClass is allowed for claim default/data")
+NO_CONSENT = excluded(
+    "storage-not-allowed",
+    "kubectl label namespace default volumes.multicluster-scheduler/c2=enabled",
+)
 
 
 def add_zones(world, cluster):
@@ -57,7 +61,7 @@ def test_a_compaction_restates_the_claims():
     ("cluster", "obstacle", "remedy", "verdict"),
     [
         ("c1", gone(claim()), claim(), AT_HOME),
-        ("c1", gone(consent()), consent("c2"), AT_HOME),
+        ("c1", gone(consent()), consent("c2"), NO_CONSENT),
         ("c1", claim(state=ClaimState.LOCAL), claim(), AT_HOME),
         (
             "c1",
@@ -65,15 +69,7 @@ def test_a_compaction_restates_the_claims():
             claim(),
             excluded(AT_HOME.reason, f"{AT_HOME.detail}: it has a selector"),
         ),
-        (
-            "c1",
-            consent("c3"),
-            consent("c2"),
-            excluded(
-                "storage-not-allowed",
-                "kubectl label namespace default volumes.multicluster-scheduler/c2=enabled",
-            ),
-        ),
+        ("c1", consent("c3"), consent("c2"), NO_CONSENT),
         (
             "c1",
             claim(storage_class="fast"),
@@ -155,7 +151,7 @@ def test_the_verdicts_name_a_cluster_that_has_left_with_the_data():
     world.capacity("c1", claim("data", ClaimState.REMOTE, "c2"))
     world.mount("a")
     assert world.place() == {}
-    cause = "claim default/data: its cluster is not a target anymore"
+    cause = "claim default/data: its cluster is not a target now"
     assert world.reasons["a"] == {"c1": IN_C2, "c2": excluded("volume-unavailable", cause)}
 
 
