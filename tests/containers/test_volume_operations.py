@@ -70,6 +70,23 @@ async def test_a_plain_pod_follows_its_claim_out_of_a_source_only_cluster(federa
     assert await run_pod(source, build_pod("plain", "followed", READ, cluster=None)) == checksum
 
 
+async def test_a_plain_pod_waits_until_the_node_of_its_volume_is_available(federation):
+    source, target, _ = federation.planes.values()
+    _, checksum = await fill_remote_claim(source, "awaited")
+
+    await target.kubectl("cordon", "target-node")
+    try:
+        await source.apply(build_pod("patient", "awaited", READ, cluster=None))
+        await wait_for_text("cordoned", federation.mcs, "why", "patient", check=False)
+        # In this time, the agent lets the source's kube-scheduler try the pod too.
+        await asyncio.sleep(30)
+        assert "nodeName" not in (await source.api.get(path("default", "patient")))["spec"]
+    finally:
+        await target.kubectl("uncordon", "target-node")
+
+    assert await collect_output(source, "patient") == checksum
+
+
 async def test_a_claim_grows_once_the_class_of_the_target_allows_expansion(federation):
     source, target, _ = federation.planes.values()
     expandable = build_storage_class("growing", allowVolumeExpansion=True)
@@ -155,6 +172,8 @@ async def test_a_restored_guest_claim_is_used_only_after_the_steps_of_the_guide(
     await target.api.merge(disk, retain)
     await target.kubectl("delete", "pvc", guest["metadata"]["name"], "--timeout=60s")
     await target.api.merge(disk, {"spec": {"claimRef": {"uid": None}}})
+    # With this annotation, Kubernetes would mark the new claim as Lost instead of binding it.
+    del guest["metadata"]["annotations"]["pv.kubernetes.io/bind-completed"]
     restored = await target.api.create(CLAIMS, back_up(guest))
     await source.apply(build_pod("too-early", "restored", READ))
     await wait_for_text(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from shlex import quote
 from typing import Final
 
 from mcs.events.volumes import GuestState
@@ -31,7 +32,9 @@ _REMEDIES: Final = {
         _START_OVER,
     ),
     ClaimStatus.UNUSABLE: (
-        "Check the claim's volumeName, or ask an administrator to check its PersistentVolume.",
+        "Check the claim's status, volume and pods: `kubectl describe pvc {name} -n {namespace}`.",
+        "If the claim is Terminating, delete its pods, and then create the claim again.",
+        "Otherwise, ask an administrator to check its PersistentVolume.",
     ),
 }
 """The advice for each status with which no pod can mount a claim."""
@@ -60,7 +63,9 @@ class ClaimDiagnosis:
         if blocked := [row for row in self.rows.values() if row.status in _REMEDIES]:
             causes = (f"It cannot mount claim {row.name}, because {row.reason}." for row in blocked)
             advice = (
-                e.format(cluster=row.cluster) for row in blocked for e in _REMEDIES[row.status]
+                e.format(cluster=row.cluster, name=quote(row.name), namespace=quote(row.namespace))
+                for row in blocked
+                for e in _REMEDIES[row.status]
             )
             return Obstacle(" ".join(causes), tuple(dict.fromkeys(advice)))
         state, proxy = self._state, self._proxy

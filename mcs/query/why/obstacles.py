@@ -24,9 +24,9 @@ from mcs.projections.nodes import NodeState
 from mcs.projections.prospective_nodes import build_prospective_node
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.projections.tenancy import get_source_rule
 from mcs.projections.volumes import list_following_claims
 from mcs.quantities import MEMORY, PODS, render
-from mcs.projections.tenancy import get_source_rule
 from mcs.query.status.stuck_pods import get_unreachable_reason
 from mcs.query.why.answer import ClusterAnswer, ClusterResult, Obstacle
 from mcs.query.why.cluster_results import ClassifiedVerdict, classify_clusters, sort_clusters

@@ -6,9 +6,9 @@ from mcs.events.observations import ObjectObserved, OperatorAction
 from mcs.query.listings.pods import list_pods
 from mcs.query.pods.references import PodOrWorkload
 from mcs.query.why.answers import answer_in_namespace
-from tests.support.partial_groups import SET
 from tests.decisions.volume_world import VolumeWorld
 from tests.log_builder import GIB, World, node, pod, proxy
+from tests.support.partial_groups import SET
 from tests.support.volume_reports import claim, consent, lose, mounts, offer_storage, only_on, store
 
 
@@ -169,3 +169,9 @@ def test_a_gang_whose_claims_are_in_different_clusters_is_not_told_to_add_nodes(
     world.place()
 
     assert "claim data is in c2, claim logs is in c3" in explain_member(world, "a").summary
+
+
+def test_a_terminating_claim_is_not_blamed_on_its_volume(world):
+    world.capacity("c1", claim("data", "remote", "c2", problem="it is being deleted"))
+
+    assert "kubectl describe pvc data -n default" in explain(world, "data").advice[0]
