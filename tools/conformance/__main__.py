@@ -92,7 +92,6 @@ class _Run:
                 "PATH": f"{kubectl.parent}{os.pathsep}{os.environ['PATH']}",
                 # kubectl writes its discovery cache to the home directory.
                 "HOME": str(federation.folder),
-                "GOGC": "400",
             },
             folder=self._folder,
             namespace_prefix=clusters.NAMESPACE_PREFIX,

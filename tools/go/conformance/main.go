@@ -28,6 +28,7 @@ import (
 	"k8s.io/kubernetes/test/e2e/framework"
 	"k8s.io/kubernetes/test/e2e/framework/config"
 	"k8s.io/kubernetes/test/e2e/framework/testfiles"
+	"k8s.io/kubernetes/test/e2e/storage/testsuites"
 	manifests "k8s.io/kubernetes/test/e2e/testing-manifests"
 	fixtures "k8s.io/kubernetes/test/fixtures"
 	_ "k8s.io/kubernetes/test/utils/format"
@@ -80,6 +81,9 @@ func main() {
 	flag.Parse()
 	testfiles.AddFileSource(manifests.GetE2ETestingManifestsFS())
 	testfiles.AddFileSource(fixtures.GetTestFixturesFS())
+	// The in-tree volume drivers would define thousands of tests that never run. With dozens of
+	// workers, those definitions exhaust the memory. External drivers use another list of suites.
+	testsuites.BaseSuites = nil
 	framework.AfterReadingAllFlags(&framework.TestContext)
 	framework.TestContext.CreateTestingNS = createNamespace
 	framework.TestContext.IPFamily = "ipv4"
