@@ -5,9 +5,14 @@
   requested capacity unless consent was withdrawn.
 - A guest claim or volume remains only for a Bound claim or for retained data.
 
-A claim whose guest claim an administrator has deleted may stay unusable until its user deletes it.
-A pod that can run nowhere else may keep a claim in a target whose provisioner fails. This blocks
-the other pods of the claim, as a selected node does in Kubernetes.
+A pod may stay Pending in these cases:
+
+- An administrator has deleted its guest claim. mcs must not provide an empty replacement.
+- Its claim is held for an unreachable target, where a pod may already have written data.
+- It shares its claim with a pod that can run only in a target whose provisioner fails. If the
+  claim got its volume in another cluster, that pod could never run (seed 70000453).
+- It was bound to the virtual node of a lost target, and now fits only in its source. Kubernetes
+  cannot undo a binding, so the pod's status must advise the user to create the pod again.
 """
 
 from __future__ import annotations
@@ -97,8 +102,7 @@ class VolumeOutcomes:
         if pod.plain and not any(self._is_remote(source, claim) for claim, _ in claims):
             allowed = [source]
         stored = source.api.find(PODS, pod.name, NAMESPACE)
-        if stored and stored["spec"].get("nodeName", "").startswith(VIRTUAL_NODE_PREFIX):
-            # mcs binds the pods of a lost cluster to its virtual node, and a binding is final.
+        if stored and _must_be_recreated(stored):
             allowed = [each for each in allowed if each is not source]
         return any(
             all(self._can_mount(cluster, node, *claim) for claim in claims)
@@ -170,6 +174,12 @@ class VolumeOutcomes:
             and not (source.plan.lacks_claim_policy or cluster.storage.provisioner.failure)
             and _has_consent(source, cluster)
         )
+
+
+def _must_be_recreated(pod: Json) -> bool:
+    """Return whether a pod cannot return to its source, and its status names the remedy."""
+    is_bound = pod["spec"].get("nodeName", "").startswith(VIRTUAL_NODE_PREFIX)
+    return is_bound and "create it again" in str(pod["status"])
 
 
 def _is_cordoned(cluster: ClusterWithStorage, node: str) -> bool:
