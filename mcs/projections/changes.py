@@ -55,15 +55,18 @@ class ChangeCounters:
     """A counter of changes for each name.
 
     Names share a fixed number of counters, so that short-lived names cannot exhaust the memory.
-    A counter can therefore also increase because of another name.
+    A counter can therefore also increase because of another name. `recent` has the exact names
+    that have changed recently.
     """
 
     def __init__(self) -> None:
+        self.recent: ChangeLog[str] = ChangeLog()
         self._counts: dict[int, int] = {}
 
     def increment(self, name: str) -> None:
         """Count a change of the object with this name."""
         self._counts[_get_index(name)] = self.get(name) + 1
+        self.recent.add(name)
 
     def get(self, name: str) -> int:
         """Return a number that increases with every change of the object with this name."""

@@ -64,10 +64,14 @@ class Hint(NamedTuple):
 
     This corresponds to a queueing hint of kube-scheduler. Each cycle calls
     `read(fleet, *arguments)`, and tries the parked pods again if the result has changed.
+
+    A hint with a `scope` is read only after a change in that namespace, or to the claim with that
+    `<namespace>/<name>`. Thousands of such hints therefore do not slow down a cycle.
     """
 
     read: Callable[..., object]
     arguments: tuple[Hashable, ...] = ()
+    scope: str = ""
 
 
 EVERY_CYCLE: Final = Hint(lambda _: object())

@@ -10,7 +10,7 @@ from mcs.decisions.constraints.constraint import FleetView, Hint
 
 def watch_namespace(namespace: str) -> Hint:
     """Return the hint for the reported objects of a namespace, in any cluster."""
-    return Hint(_count_object_changes, (namespace,))
+    return Hint(_count_object_changes, (namespace,), namespace)
 
 
 def _count_object_changes(fleet: FleetView, namespace: str) -> int:

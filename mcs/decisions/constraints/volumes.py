@@ -41,6 +41,7 @@ from mcs.events.volumes import (
     ReportedClaim,
     StorageProfile,
     choose_storage_class,
+    format_claim_scope,
 )
 from mcs.kubernetes.consent import includes_target
 from mcs.projections.claim_indexes import ClaimKey, list_claim_keys
@@ -104,13 +105,13 @@ class VolumeConstraint(Constraint):
         limited = list_targets(key.source, self._list_unsettled(pods))
         return (
             watch_namespace(key.namespace),
-            *(Hint(_describe_claim, (each,)) for each in list_claim_keys(key)),
+            *(hint for each in list_claim_keys(key) for hint in _watch_claim(self.state, each)),
             *(Hint(_measure_usage, (key.source, target)) for target in limited),
         )
 
     def list_booking_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
         """Return a hint for each claim whose cluster is chosen by placing one of these pods."""
-        return [Hint(_describe_claim, (key,)) for key in self._list_unsettled(pods)]
+        return [Hint(_describe_claim, (key,), key.scope) for key in self._list_unsettled(pods)]
 
     # -- Clusters --------------------------------------------------------------------------------
 
@@ -409,6 +410,13 @@ def _measure_usage(fleet: FleetView, source: str, target: str) -> tuple[int, int
         if (claim := get_claim(state, key)) and not _has_guest(state, key, claim, target)
     )
     return state.objects.guests.sizes[source, target] + expected, users.departures.get(target)
+
+
+def _watch_claim(state: State, key: ClaimKey) -> Iterator[Hint]:
+    """Yield the hints for a claim and for its guest claim, which are reported separately."""
+    yield Hint(_describe_claim, (key,), key.scope)
+    if (claim := get_claim(state, key)) and claim.guest:
+        yield Hint(_describe_claim, (key,), format_claim_scope(key.namespace, claim.guest))
 
 
 def _describe_claim(fleet: FleetView, key: ClaimKey) -> object:

@@ -19,6 +19,7 @@ from mcs.decisions.parking.lot import ParkingLot
 from mcs.decisions.parking.refusal import Refusal
 from mcs.decisions.queue.order import Rank
 from mcs.events.decisions import ReservedNode
+from mcs.projections.changes import ChangeLog
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.nodes import NodeState
 from mcs.projections.scheduling_queue import SchedulingQueue
@@ -53,6 +54,7 @@ class ChangeTracker:
         self.quiet_version: object = None
         self._settings: object = None
         self._seen_deferrals = self._seen_pods = self._seen_rows = self._seen_new_rows = -1
+        self._seen_scopes: list[int] = []
         self._overcommitments: dict[int, list[Resources]] = {}
         self._unrecorded: dict[int, list[Resources]] = {}
         self._has_victims: dict[tuple[int, ...], PassFlags] = {}
@@ -81,6 +83,7 @@ class ChangeTracker:
         self.placed, self._seen_deferrals = {}, queue.deferrals.count
         self._seen_pods, self._seen_rows = queue.changes.count, columns.reported.count
         self._seen_new_rows = growth.scores.columns.reported.count if growth else -1
+        self._seen_scopes = [log.count for log in _list_scope_logs(state)]
         self._overcommitments = columns.overcommitments
         self._unrecorded = evaluator.unrecorded
 
@@ -187,14 +190,16 @@ class ChangeTracker:
                 self.wake(self.lot.by_hint.get(watch_limit(placement.source, placement.target), ()))
 
     def _follow_hints(self, evaluator: Evaluator) -> None:
-        lot = self.lot
-        before, lot.hint_values = (
-            lot.hint_values,
-            {hint: evaluator.read_hint(hint) for hint in lot.by_hint},
-        )
-        for hint, value in lot.hint_values.items():
-            if value != before[hint]:
-                self.wake(lot.by_hint[hint])
+        lot, scopes = self.lot, {""}
+        for log, seen in zip(_list_scope_logs(evaluator.state), self._seen_scopes, strict=True):
+            changed = log.list_since(seen)
+            scopes.update(lot.hint_values if changed is None else changed)
+        for scope in scopes:
+            if before := lot.hint_values.get(scope):
+                lot.hint_values[scope] = {hint: evaluator.read_hint(hint) for hint in before}
+                for hint, value in lot.hint_values[scope].items():
+                    if value != before[hint]:
+                        self.wake(lot.by_hint[hint])
 
     def _follow_real_nodes(self, evaluator: Evaluator) -> None:
         columns = evaluator.scores.columns
@@ -221,6 +226,11 @@ class ChangeTracker:
         if rows := _list_changed_rows(columns, self._seen_new_rows):
             slots = self.lot.table.select_fitting_new_nodes(columns, np.array(rows, np.intp))
             self.wake(self.lot.list_in_slots(slots))
+
+
+def _list_scope_logs(state: State) -> tuple[ChangeLog[str], ...]:
+    """Return the logs of the namespaces and claims that have changed (see `Hint`)."""
+    return state.objects.changes.recent, state.backlog.claim_users.changes.recent
 
 
 def _list_changed_rows(columns: CapacityColumns, seen: int) -> list[int]:

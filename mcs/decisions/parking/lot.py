@@ -47,7 +47,7 @@ class ParkingLot:
         by_slot: The refusal in each slot.
         by_uid: The refusals to discard when a pod changes, by the UID of the refused pod and of
             each member or parent of its group.
-        hint_values: The value of each hint when the last cycle read it.
+        hint_values: The value that each hint had when it was last read, by the hint's scope.
         fragile: The refusals to retry after any change (see `Refusal.is_fragile`).
         paused: The refusals of the pods whose reservation has stalled.
         unexplained: The refusals whose reasons may have to be recorded before their next review.
@@ -63,7 +63,7 @@ class ParkingLot:
         self.by_group: RefusalIndex[GroupKey] = RefusalIndex()
         self.by_source: RefusalIndex[str] = RefusalIndex()
         self.by_hint: RefusalIndex[Hint] = RefusalIndex()
-        self.hint_values: dict[Hint, object] = {}
+        self.hint_values: dict[str, dict[Hint, object]] = {}
         self.fragile: set[Refusal] = set()
         self.paused: set[Refusal] = set()
         self.unexplained: set[Refusal] = set()
@@ -86,7 +86,8 @@ class ParkingLot:
         self.by_source.add((proxy.source,), refusal)
         self.unexplained.add(refusal)
         self.by_hint.add(refusal.hints, refusal)
-        self.hint_values.update((hint, evaluator.read_hint(hint)) for hint in refusal.hints)
+        for hint in refusal.hints:
+            self.hint_values.setdefault(hint.scope, {})[hint] = evaluator.read_hint(hint)
         if refusal.is_fragile:
             self.fragile.add(refusal)
         if proxy.paused_until_s:
@@ -102,6 +103,10 @@ class ParkingLot:
         self.by_uid.remove(self._uids.pop(refusal), refusal)
         self.by_source.remove((refusal.proxy.source,), refusal)
         self.by_hint.remove(refusal.hints, refusal)
+        for hint in (each for each in refusal.hints if each not in self.by_hint):
+            del self.hint_values[hint.scope][hint]
+            if not self.hint_values[hint.scope]:
+                del self.hint_values[hint.scope]
         if refusal.group_key is not None:
             self.by_group.remove((refusal.group_key,), refusal)
         for each in (self.fragile, self.paused, self.unexplained):
