@@ -162,6 +162,9 @@ class PlacementCycle:
         return (
             (state.backlog.queue.changes.count, evaluator.scores.columns.reported.count),
             (evaluator.read_hint(NODE_PROPERTIES), get_reservation_time_s(state)),
+            # Hints report only changes that can help a pod. Another pod's new volume cannot help,
+            # but it changes the reason for waiting if it uses up a storage limit.
+            (state.objects.version, state.backlog.claim_users.changes.recent.count),
             (
                 lot.list_due(self._reviews),
                 lot.list_due(self._reservations.reviews, by_namespace=True),

@@ -8,7 +8,8 @@ from mcs.decisions.queue import reviews
 from mcs.projections.serialization import deserialize_state, serialize_state
 from tests.support.crowded_world import CrowdedWorld
 
-FAST_SEEDS = 30
+# In seed 315, another claim uses up the storage limit of a parked pod.
+FAST_SEEDS = (*range(30), 315)
 
 
 def scale_limits_down(monkeypatch, seed):
@@ -23,8 +24,8 @@ def scale_limits_down(monkeypatch, seed):
 @pytest.mark.parametrize(
     "seed",
     [
-        *range(FAST_SEEDS),
-        *(pytest.param(n, marks=pytest.mark.soak) for n in range(FAST_SEEDS, 500)),
+        *FAST_SEEDS,
+        *(pytest.param(n, marks=pytest.mark.soak) for n in range(500) if n not in FAST_SEEDS),
     ],
 )
 def test_each_cycle_decides_the_same_as_a_scheduler_without_any_cache_i4(monkeypatch, seed):
