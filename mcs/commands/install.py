@@ -16,7 +16,6 @@ from mcs.commands.cli_support.install_options import (
     kept_image_option,
     kept_replicas_option,
     nats_dir_option,
-    nats_url_option,
     query_group_option,
     relay_option,
 )
@@ -125,7 +124,6 @@ if TYPE_CHECKING:
 @query_group_option
 @deployed_policy_options
 @nats_dir_option
-@nats_url_option
 @click.option(
     "--dry-run",
     is_flag=True,
@@ -146,7 +144,6 @@ def install(
     target_only: bool,
     reservable_percent: int | None,
     nats_dir: str,
-    nats_url: str,
     dry_run: bool,
     **settings: Any,
 ) -> None:
@@ -188,7 +185,7 @@ def install(
         proxy_secret=settings["proxy_secret"],
         query_groups=settings["query_group"],
     )
-    folder = resolve_credentials_folder(nats_dir, nats_url)
+    folder = resolve_credentials_folder(nats_dir)
     if dry_run:
         click.echo(asyncio.run(installation.render_install_manifests(options, folder)), nl=False)
         return

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 import click
 
-from mcs.commands.cli_support.install_options import nats_dir_option, nats_url_option
+from mcs.commands.cli_support.install_options import nats_dir_option
 from mcs.commands.cli_support.messages import print_warning
 from mcs.commands.cli_support.nats_members import (
     build_nats_members,
@@ -31,7 +31,6 @@ _EXPIRY_WARNING: Final = dt.timedelta(days=30)
 
 _member_options = combine_options(
     nats_dir_option,
-    nats_url_option,
     option_with_env_var(
         "--role",
         type=click.Choice(["cluster", "scheduler", "operator", "auditor", "admin"]),
@@ -57,7 +56,6 @@ def nats() -> None:
     )
 )
 @nats_dir_option
-@nats_url_option
 @option_with_env_var(
     "--host NAME",
     "hosts",
@@ -75,18 +73,13 @@ def nats() -> None:
 )
 @click.argument("clusters", metavar="[CLUSTER]…", nargs=-1)
 def init(
-    *,
-    nats_dir: str,
-    nats_url: str,
-    hosts: tuple[str, ...],
-    port: int | None,
-    clusters: tuple[str, ...],
+    *, nats_dir: str, hosts: tuple[str, ...], port: int | None, clusters: tuple[str, ...]
 ) -> None:
     """Create a CA, the configuration of nats-server, and credentials.
 
     Credentials are created for each CLUSTER, and for one scheduler, operator, auditor and admin.
     """
-    folder = resolve_credentials_folder(nats_dir, nats_url)
+    folder = resolve_credentials_folder(nats_dir)
     exists = folder.exists()
     url = urlsplit(folder.url if exists else "tls://127.0.0.1")
     known, known_hosts = folder.list_clusters(), folder.list_server_hosts()
@@ -119,10 +112,10 @@ def init(
     )
 )
 @_member_options
-def add(*, nats_dir: str, nats_url: str, role: str, names: tuple[str, ...]) -> None:
+def add(*, nats_dir: str, role: str, names: tuple[str, ...]) -> None:
     """Create credentials for new members, and reload the running server."""
     update_credentials_folder(
-        open_existing_credentials_folder(nats_dir, nats_url), add=build_nats_members(role, names)
+        open_existing_credentials_folder(nats_dir), add=build_nats_members(role, names)
     )
 
 
@@ -135,9 +128,9 @@ def add(*, nats_dir: str, nats_url: str, role: str, names: tuple[str, ...]) -> N
     )
 )
 @_member_options
-def remove(*, nats_dir: str, nats_url: str, role: str, names: tuple[str, ...]) -> None:
+def remove(*, nats_dir: str, role: str, names: tuple[str, ...]) -> None:
     """Delete the credentials of members, and make the running server reject them."""
-    remove_nats_members(open_existing_credentials_folder(nats_dir, nats_url), role, names)
+    remove_nats_members(nats_dir, role, names)
 
 
 @nats.command(
@@ -146,10 +139,9 @@ def remove(*, nats_dir: str, nats_url: str, role: str, names: tuple[str, ...]) -
     )
 )
 @nats_dir_option
-@nats_url_option
-def renew(*, nats_dir: str, nats_url: str) -> None:
+def renew(*, nats_dir: str) -> None:
     """Renew the certificates that are past two thirds of their lifetime."""
-    update_credentials_folder(open_existing_credentials_folder(nats_dir, nats_url))
+    update_credentials_folder(open_existing_credentials_folder(nats_dir))
 
 
 @nats.command(name="list", epilog=format_help_epilog(("mcs nats list", "")))

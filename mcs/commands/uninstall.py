@@ -8,11 +8,9 @@ from collections.abc import Sequence
 
 import click
 
-from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.commands.cli_support.install_options import (
     contexts_argument,
     nats_dir_option,
-    nats_url_option,
 )
 from mcs.commands.cli_support.nats_members import remove_nats_members, resolve_credentials_folder
 from mcs.commands.cli_support.options import (
@@ -35,11 +33,8 @@ from mcs.commands.cli_support.options import (
     "data in another cluster. Those claims and their data are kept.",
 )
 @nats_dir_option
-@nats_url_option
 @contexts_argument
-def uninstall(
-    *, clusters: tuple[str, ...], nats_dir: str, nats_url: str, delete_pods: bool
-) -> None:
+def uninstall(*, clusters: tuple[str, ...], nats_dir: str, delete_pods: bool) -> None:
     """Remove mcs and its objects from clusters, but keep your volumes.
 
     If `mcs install` deployed NATS in one of the clusters, the command also deletes NATS, the event
@@ -49,14 +44,14 @@ def uninstall(
     from mcs.errors import ClusterError, LogError, NotReady
     from mcs.install import uninstall as removal
 
-    folder = resolve_credentials_folder(nats_dir, nats_url)
+    folder = resolve_credentials_folder(nats_dir)
     with InstallProgressDisplay() as steps:
         uninstalled = asyncio.run(
             removal.uninstall(clusters, folder, steps, delete_pods=delete_pods)
         )
     if uninstalled and folder.exists():
         try:
-            asyncio.run(_remove_from_federation(uninstalled, folder))
+            asyncio.run(_remove_from_federation(uninstalled, str(folder.path)))
         except (LogError, ClusterError) as error:
             names = ", ".join(uninstalled)
             raise NotReady(
@@ -64,18 +59,16 @@ def uninstall(
                 "Run this command again when NATS is available. If NATS is permanently lost, "
                 f"uninstall the other clusters too, and delete {folder.path}"
             ) from error
-        remove_nats_members(folder, "cluster", uninstalled)
+        remove_nats_members(str(folder.path), "cluster", uninstalled)
 
 
-async def _remove_from_federation(clusters: Sequence[str], folder: CredentialsFolder) -> None:
+async def _remove_from_federation(clusters: Sequence[str], nats_dir: str) -> None:
     """Remove clusters from the federation, so that the scheduler releases their pods."""
+    from mcs.app.log_source import LogSource
     from mcs.app.operator_commands import send_operator_command
-    from mcs.deployment.nats_accounts import NatsRole
-    from mcs.install.nats import build_log_source
     from mcs.query.errors import NotInLog
 
-    source = build_log_source(folder, NatsRole.OPERATOR)
     for name in clusters:
         # The cluster may never have joined.
         with contextlib.suppress(NotInLog):
-            click.echo(await send_operator_command(source, "remove", name))
+            click.echo(await send_operator_command(LogSource(nats_dir=nats_dir), "remove", name))

@@ -283,9 +283,7 @@ async def use_existing_nats_server(
             raise NotReady(
                 f"{error}\n{format_nats_update_instructions(folder)}\n{folder.describe_fresh_start()}"
             ) from error
-    progress.done(
-        f"NATS is reachable at {'the URL in --nats' if folder.url_override else folder.url}"
-    )
+    progress.done(f"NATS is reachable at {folder.url}")
 
 
 async def create_streams(folder: CredentialsFolder, progress: InstallProgress) -> None:
@@ -311,8 +309,7 @@ async def create_streams(folder: CredentialsFolder, progress: InstallProgress) -
 
 def build_log_source(folder: CredentialsFolder, role: NatsRole) -> LogSource:
     """Return the settings for connecting to the log with the default credentials of a NATS role."""
-    member = NatsMember(role, DEFAULT_MEMBER_NAME)
-    return LogSource(url=folder.url_override, nats_dir=str(folder.path), member=member)
+    return LogSource(nats_dir=str(folder.path), member=NatsMember(role, DEFAULT_MEMBER_NAME))
 
 
 async def _wait_for_address(

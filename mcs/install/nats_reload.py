@@ -34,7 +34,7 @@ async def reload_nats(folder: CredentialsFolder) -> None:
         Unavailable, Uncertain: No server responds.
         ClusterError: Port forwarding through the API server failed.
     """
-    async with forward_port_if_needed(folder.url_override or folder.local_url) as url:
+    async with forward_port_if_needed(folder.local_url) as url:
         reload_error: McsError | None = None
         try:
             await _reload(folder, url)

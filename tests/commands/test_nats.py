@@ -12,10 +12,7 @@ from mcs.adapters.nats.credentials_folder import CERTIFICATE_LIFETIME, Credentia
 from mcs.adapters.nats.event_log import connect
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import BadSettings
-from mcs.install import install, uninstall
-from mcs.install.nats import create_streams
 from mcs.testing.nats_server import NatsServer
-from tools.process.free_ports import reserve_port
 
 C1, C3 = NatsMember(NatsRole.CLUSTER, "c1"), NatsMember(NatsRole.CLUSTER, "c3")
 # Python 3.11 leaks a connection that is established while nats-py is cancelling the attempt.
@@ -281,46 +278,3 @@ def test_init_keeps_the_host_or_the_port_that_it_does_not_name(run, folder, offl
     run("nats", "init", "c1", "--host", "fd00::7")
 
     assert folder.url == "tls://[fd00::7]:443"
-
-
-@pytest.fixture
-def stored_url(folder, server, monkeypatch):
-    """The unreachable URL in the credentials folder. Only MCS_NATS names the running server."""
-    lease = reserve_port()
-    url = f"tls://127.0.0.1:{lease.port}"
-    for file in folder.path.rglob("url"):
-        file.write_text(url)
-    monkeypatch.setenv("MCS_NATS", server.url)
-    yield url
-    lease.release()
-
-
-@pytest.mark.parametrize("command", ["init c3", "add c3", "remove c1", "renew"])
-def test_mcs_nats_commands_use_the_given_url_without_saving_it(run, folder, stored_url, command):
-    code, text, _ = run("nats", *command.split(), f"--nats-dir={folder.path}")
-
-    assert (code, "has loaded the current list" in text) == (0, True)
-    assert {file.read_text().strip() for file in folder.path.rglob("url")} == {stored_url}
-
-
-@pytest.mark.usefixtures("stored_url")
-def test_install_and_uninstall_use_the_given_url(run, folder, monkeypatch):
-    async def skip_clusters(clusters, *_, **__):
-        return list(clusters)
-
-    monkeypatch.setattr(
-        install, "install", lambda _, given, steps, __: create_streams(given, steps)
-    )
-    monkeypatch.setattr(uninstall, "uninstall", skip_clusters)
-
-    assert run("install", "c1", f"--nats-dir={folder.path}")[0] == 0
-    code, text, _ = run("uninstall", "c1", f"--nats-dir={folder.path}")
-    assert (code, "has loaded the current list" in text) == (0, True)
-
-
-@pytest.mark.usefixtures("stored_url")
-def test_the_default_credentials_are_not_used_with_another_url(run, folder):
-    code, _, error = run("nats", "remove", "c1")
-
-    assert (code, f"add --nats-dir {folder.path}" in error) == (2, True)
-    assert C1 in folder.list_members()

@@ -112,15 +112,10 @@ class NatsLogin(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CredentialsFolder:
-    """The NATS credentials folder at `path`. Nothing is written until `update` is called.
-
-    Attributes:
-        url_override: The URL that the current command uses instead of `local_url`. It is not saved.
-    """
+    """The NATS credentials folder at `path`. Nothing is written until `update` is called."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        self.url_override = ""
         self.server = path / "server"
 
     @property

@@ -48,10 +48,4 @@ nats_dir_option = option_with_env_var(
     help="Folder with the CA, the files of nats-server and all credentials. Default: "
     "~/.config/mcs/nats.",
 )
-nats_url_option = option_with_env_var(
-    "--nats URL",
-    "nats_url",
-    help="URL at which this command reaches the existing NATS server of --nats-dir. The clusters "
-    "do not use it. Default: the URL in --nats-dir.",
-)
 contexts_argument = click.argument("clusters", metavar="CONTEXT…", nargs=-1, required=True)

@@ -23,9 +23,9 @@ from mcs.errors import BadSettings, McsError, NotReady
 from mcs.kubernetes.kinds import CERTIFICATE
 
 
-def remove_nats_members(folder: CredentialsFolder, role: str, names: Sequence[str]) -> None:
+def remove_nats_members(nats_dir: str, role: str, names: Sequence[str]) -> None:
     """Remove the NATS credentials of the named members, and report any unknown names."""
-    unwanted = build_nats_members(role, names)
+    folder, unwanted = open_existing_credentials_folder(nats_dir), build_nats_members(role, names)
     members = folder.list_members()
     for member in unwanted:
         if member not in members:
@@ -94,12 +94,11 @@ def build_nats_members(role: str, names: Sequence[str]) -> list[NatsMember]:
     return [NatsMember(NatsRole(role), name) for name in names]
 
 
-def resolve_credentials_folder(nats_dir: str, nats_url: str = "") -> CredentialsFolder:
+def resolve_credentials_folder(nats_dir: str) -> CredentialsFolder:
     """Return the credentials folder that `--nats-dir` names, even if it does not exist yet.
 
     Raises:
-        BadSettings: The folder contains the credentials of a single member only, or `nats_url` may
-            belong to another federation than the default folder.
+        BadSettings: The folder contains the credentials of a single member only.
     """
     folder = CredentialsFolder(
         Path(nats_dir).absolute() if nats_dir else get_default_credentials_folder()
@@ -110,21 +109,12 @@ def resolve_credentials_folder(nats_dir: str, nats_url: str = "") -> Credentials
             f"{folder.path} has the credentials of {member.role} {member.name} only: use the "
             "folder that `mcs nats init` created, such as ~/.config/mcs/nats"
         )
-    # A new folder has no server yet, so the URL cannot refer to it.
-    if nats_url and folder.exists():
-        if not nats_dir and nats_url not in {folder.url, folder.local_url}:
-            raise BadSettings(
-                f"--nats or MCS_NATS differs from {folder.url}, the URL of the default "
-                f"credentials. If both name the same server, add --nats-dir {folder.path}. "
-                "Otherwise, pass the folder of the other federation in --nats-dir"
-            )
-        folder.url_override = nats_url
     return folder
 
 
-def open_existing_credentials_folder(nats_dir: str, nats_url: str = "") -> CredentialsFolder:
+def open_existing_credentials_folder(nats_dir: str) -> CredentialsFolder:
     """Return the credentials folder that `--nats-dir` names, and fail if it is not initialized."""
-    folder = resolve_credentials_folder(nats_dir, nats_url)
+    folder = resolve_credentials_folder(nats_dir)
     if not folder.exists():
         raise BadSettings(f"{folder.path} has no certificate authority: run `mcs nats init` first")
     return folder
