@@ -21,7 +21,7 @@ from mcs.decisions.groups.gang_scheduling import (
     count_placed_members,
     replace_outdated,
 )
-from mcs.events.decisions import Excluded, Exclusion, GroupTooLarge, Insufficient, Verdict
+from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
 from mcs.events.observations import NodeObserved
 from mcs.lifecycle.reason_text import format_verdict
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey
@@ -211,11 +211,20 @@ class EmptyFederation:
         if allowed < min(count, size):
             verdict = Insufficient(resource=resource, source_limit=True)
             return _build_row(pod, cluster, verdict, f": the limit allows {allowed} such pods")
+        if count >= size and (excluded := self._check_storage_limit(pod, cluster)):
+            return _build_row(pod, cluster, excluded)
         detail = f": even when empty, it fits {count} such pod{'s' * (count != 1)}"
         words = build_text(bad(f"too small for the group of {size} pods"), detail * (count < size))
         return ClusterVerdict(
             cluster=cluster, verdict=GroupTooLarge(), adapted=pod, score=0, words=words
         )
+
+    def _check_storage_limit(self, pod: Proxy, cluster: str) -> Excluded | None:
+        """Return the verdict if the claims of a pod's group exceed a cluster's limit together."""
+        evaluator = Evaluator(self._state)
+        verdicts = evaluator.add_group_verdicts(pod, dict.fromkeys(evaluator.clusters, Fits()))
+        verdict = verdicts.get(cluster)
+        return verdict if isinstance(verdict, Excluded) else None
 
     def _explain_pod(self, pod: Proxy, cluster: str, verdict: Verdict) -> ClusterVerdict:
         """Explain why an adapted pod fits on none of the nodes that a cluster has or can add."""

@@ -7,7 +7,7 @@ from mcs.planning.ask.report import convert_dry_run_to_json
 from mcs.query.ask import discover_pods, simulate_pods
 from mcs.query.listings.claims import list_claims
 from tests.log_builder import GIB, World, node
-from tests.planning.ask.manifests import ELECT, GPU, deployment, job, manifest, submit
+from tests.planning.ask.manifests import ELECT, GPU, deployment, gang, job, manifest, submit
 from tests.support.volume_reports import consent, offer_storage, profile, store
 
 SPEC = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}}
@@ -98,6 +98,16 @@ def test_the_claims_of_a_stateful_set_count_against_the_storage_limit():
 
     assert entry["claims"] == {"v-x-0": "c2", "v-x-1": "c2", "v-x-2": ""}
     assert "storage.limit" in str(entry["verdicts"])
+
+
+def test_a_gang_whose_claims_exceed_the_storage_limit_together_names_that_limit():
+    spec = TEMPLATES | {"podManagementPolicy": "Parallel"}
+    replicas = deployment(3, kind="StatefulSet", more=spec, annotations=gang(3), cpu=2)
+
+    (entry,) = ask(create_world(storage_limit=5 * GIB), replicas)
+
+    assert "storage.limit" in str(entry["verdicts"])
+    assert "too small for the group" not in entry["text"]
 
 
 def test_no_smaller_request_is_suggested_that_the_storage_limit_would_defeat():
