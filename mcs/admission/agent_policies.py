@@ -368,10 +368,10 @@ def _cel_elects_by_claim(keys: Keys) -> str:
 
 
 def _build_adoption_policy(user: str, keys: Keys) -> list[Json]:
-    """Build the policy that lets the agent elect a pod only for a claim with a placeholder.
+    """Build the policy that lets the agent elect a pod only if its claim has a placeholder.
 
     The API server evaluates the policy once for each claim in the namespace. The policy therefore
-    selects only the pods with a label, which `mcs-agent-pods` requires for such an election.
+    selects only pods with the `volume-cluster` label, which `mcs-agent-pods` requires on such pods.
     """
     restriction, binding = _build_restriction(
         "mcs-agent-adoptions",

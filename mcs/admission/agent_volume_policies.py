@@ -100,7 +100,8 @@ def build_agent_claims_policy(
         target: Whether the cluster is a target.
     """
     was_guest = _cel_is_guest("oldObject", keys)
-    # The API server reports only one denial, so leave the hold's dry-run test to `mcs-claim-hold`.
+    # The agent tests a hold with a dry run that `mcs-claim-hold` must deny. This policy allows that
+    # dry run, because the API server reports only one denial.
     is_probe = f"request.dryRun && {build_cel_has_annotation('object', SELECTED_NODE)}"
     policy = build_admission_policy(
         AGENT_CLAIMS_POLICY,

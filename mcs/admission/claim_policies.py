@@ -148,7 +148,8 @@ def _cel_allows_marks(agent_user: str, keys: Keys) -> str:
         f"!({build_cel_label_changed(key)})" for key in (keys.claim_hold, keys.volume_cluster_label)
     )
     new, old = (build_cel_has_hold_finalizer(each, keys) for each in ("object", "oldObject"))
-    # Even an administrator must delete the claim first, or `kubectl replace` would drop the hold.
+    # An administrator may remove the hold's finalizer only after deleting the claim. Otherwise,
+    # `kubectl replace` would drop the hold by accident.
     is_forced = (
         "has(dyn(oldObject).metadata.deletionTimestamp) && "
         f"{build_cel_is_administrator(CLAIM_HOLD_POLICY)}"

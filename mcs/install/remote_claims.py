@@ -24,7 +24,8 @@ from mcs.text.remote_claims import RemoteClaimName
 
 async def fetch_remote_claims(api: Cluster, cluster: str) -> list[RemoteClaimName]:
     """Return a cluster's claims with data in a target, and the claims whose data it stores."""
-    # Claims are read first, because a placeholder is created before its claim's hold is removed.
+    # The agent creates a placeholder before it removes the claim's hold. Read the claims before the
+    # volumes, so that either the hold or the placeholder is always found.
     claims = (await api.list(VOLUME_CLAIMS)).items
     found = [each for claim in claims for each in _describe_claim(claim, cluster)]
     for volume in (await api.list(VOLUMES)).items:

@@ -61,7 +61,8 @@ async def plan_storage_grant(site: InstallationSite, clusters: Collection[str]) 
     peers = sorted(set(clusters) - {site.name})
     added, refused = [], []
     for peer in peers:
-        # The `storage` of a source would replace that of `ALL`, and thus lift its limit.
+        # Check the entry `ALL` too. Adding `storage` to a source's own entry would override the
+        # `storage` of `ALL`, including its limit.
         entry = get_dict(entries, ALL_SOURCES) | get_dict(entries, peer)
         if "storage" not in entry and peer not in earlier:
             added.append(peer)
@@ -117,7 +118,8 @@ async def _write_grant(site: InstallationSite, grant: StorageGrant) -> None:
     elif grant.added:
         header = {"apiVersion": kind.api, "kind": kind.name}
         await site.api.create(kind, {**header, "metadata": {"name": POLICY_NAME}, "spec": spec})
-    # The annotation comes last. Otherwise, an interrupted run would look like a revocation.
+    # Write the annotation after the policy. If an interrupted run left only the annotation, the
+    # next run would treat the missing `storage` as revoked by the administrator.
     if grant.handled:
         annotations = {_GRANTED_ANNOTATION: " ".join(sorted(grant.handled))}
         await site.api.patch(NAMESPACES, NAMESPACE, {"metadata": {"annotations": annotations}})

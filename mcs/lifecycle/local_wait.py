@@ -335,7 +335,8 @@ def is_kept_out_by_scheduler(deferred: PodDeferred | None, source: str) -> bool:
     """Return whether a pod must stay out of its source until the scheduler changes its verdict.
 
     The pod could otherwise take a node that another pod has reserved, or tie its group to a source
-    that cannot run the other members. A pod whose volume is elsewhere would wait there in vain.
+    that cannot run the other members. A pod whose volume is in another cluster could never start in
+    its source.
     """
     verdict = deferred.reasons.get(source) if deferred is not None else None
     if isinstance(verdict, Excluded):

@@ -9,7 +9,7 @@ from mcs.quantities import MEMORY, render
 
 
 def describe_storage_report(event: ObjectObserved | ObjectGone) -> str:
-    """Describe a report of `mcs.events.volumes`, or return "" for any other object."""
+    """Describe an event about a claim or about storage, or return "" for any other object."""
     match event.kind:
         case volumes.SOURCE_CLAIM:
             subject, describe = f"claim {event.namespace}", _describe_claim

@@ -18,14 +18,16 @@ from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.pods.mounted_claims import list_mounted_claims
 from mcs.runtime.workqueue import WorkQueue
 
-# The interval at which a pod that cannot follow is checked again, as its namespace may change.
+# If a pod cannot run in its claim's cluster, it is checked again at this interval, because its
+# Namespace object may change.
 RECHECK_S: Final = 60.0
 
 
 class ClaimFollowerController:
-    """A controller that adopts the pods of remote claims, or warns that they cannot start.
+    """A controller that turns ordinary pods into proxies if they mount a remote claim.
 
-    Create it before the informers start, so that it misses no event.
+    If that is not possible, the controller warns that the pod cannot start. Create the controller
+    before the informers start, so that it misses no event.
     """
 
     def __init__(self, context: AgentContext) -> None:

@@ -111,7 +111,7 @@ class UnhandledPodTimer:
             self._republish(placement)
 
     def set_provisioning(self, placement: str, status: ProvisioningStatus | None) -> None:
-        """Record the worst status of a delegate's claims, or None if no volume is outstanding."""
+        """Record the worst status of a delegate's claims, or None if no claim awaits a volume."""
         previous = self._provisioning.pop(placement, None)
         if status is not None:
             self._provisioning[placement] = status

@@ -168,7 +168,11 @@ class PlaceholderController:
     async def _sync_remote_claim(
         self, claim: PersistentVolumeClaim, location: VolumeLocation
     ) -> bool:
-        """Request any expansion, and copy the status. Return False while a change is expected."""
+        """Request an expansion of the guest claim if needed, and copy its status to `claim`.
+
+        Returns:
+            False while the guest claim is being resized or is smaller than requested.
+        """
         placeholder = self._storage.get_volume(claim.spec.volume_name)
         is_bound = claim.status.phase == "Bound"
         if (
@@ -211,7 +215,8 @@ class PlaceholderController:
         request = SyncGuest(namespace, name, uid, size, wants_events)
         status = await send_request(self._context.sealed, target, request, GuestStatus)
         self._events.copy(claim, target, status.events)
-        # An abandoned guest claim disappears too, but only after the hold is gone.
+        # Report a missing guest claim as lost only if the claim still refers to it. The target also
+        # deletes abandoned guest claims, but only after the source has removed the hold.
         if status.state is None and self._find_location(namespace, claim.metadata.name) == location:
             message = (
                 f"Claim {name}, which had the data in cluster {target}, no longer exists. Restore "

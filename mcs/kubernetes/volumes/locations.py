@@ -1,4 +1,4 @@
-"""The marks that record in a source where the data of a claim is.
+"""How a source cluster records the location of a claim's data.
 
 The record is first a hold on the claim, and then a placeholder volume. Both are stored in users'
 clusters, so their formats must not change.

@@ -60,7 +60,7 @@ class StorageInformer:
         self._callbacks: list[Callable[[str, str], None]] = []
         # The namespace and name of each unbound claim, whose state also depends on other objects.
         self._pending: dict[tuple[str, str], None] = {}
-        # The names of the claims that name a placeholder, by namespace.
+        # The names of the claims whose `volumeName` refers to a placeholder, by namespace.
         self._remote: dict[str, set[str]] = {}
         self._claim_changed = asyncio.Event()
         self._claims = Informer(
