@@ -9,6 +9,8 @@ pod. A withdrawn local pod is not deleted, but becomes a waiting proxy again.
   within seconds when the cause is fixed.
 - A delegate that avoids nodes whose reservation has ended is withdrawn too, because its node
   affinity cannot be changed. The same applies to a delegate whose claim was deleted or recreated.
+- A delegate is withdrawn if its volumes cannot be mounted on the node that was booked for it. The
+  booking would otherwise keep other pods off that node forever.
 - Each attempt in a cluster gets twice as much time as the previous attempt in that cluster, so a
   pod that is only slow to start eventually gets enough time.
 - A group that must share one cluster moves as a whole or not at all. For a gang of which some
@@ -26,6 +28,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
+from mcs.decisions.capacity.node_fit import find_node_exclusion
 from mcs.decisions.capacity.scale_up import get_scale_up_timeout_s, may_scale_up
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.evaluation.evaluator import Evaluator
@@ -37,7 +40,7 @@ from mcs.decisions.groups.gang_scheduling import (
 )
 from mcs.decisions.groups.source_trial import is_on_trial
 from mcs.decisions.upkeep.withdrawals import build_withdrawal
-from mcs.events.decisions import PlacementWithdrawn, TerminationCause
+from mcs.events.decisions import Exclusion, PlacementWithdrawn, TerminationCause
 from mcs.names import format_virtual_node_name, is_virtual_node_name
 from mcs.projections.groups import GroupKey
 from mcs.projections.placement import Placement, PlacementDesiredState
@@ -80,7 +83,7 @@ def relocate_stuck_pods(
         )
         key = (queue.compute_equivalence_class(proxy).key, placement.target, grows, lacks_node)
         returns = _returns_to_source(evaluator, proxy, placement)
-        starts_over = is_on_trial(placement) or _has_outdated_spec(state, placement)
+        starts_over = is_on_trial(placement) or _is_placement_outdated(evaluator, placement)
         if not returns and (placement.uid in done or (key in unmovable and not starts_over)):
             continue
         moving = [placement] if returns else _list_moving_together(state, placement)
@@ -198,9 +201,25 @@ def _returns_to_source(evaluator: Evaluator, proxy: Proxy, placement: Placement)
     return is_open and may_scale_up(state, proxy)
 
 
-def _has_outdated_spec(state: State, placement: Placement) -> bool:
-    """Return whether a delegate must be recreated because an immutable field is outdated."""
-    return has_deleted_claim(state, placement) or _avoids_released_nodes(state, placement)
+def _is_placement_outdated(evaluator: Evaluator, placement: Placement) -> bool:
+    """Return whether a stuck pod needs a new placement, even if no other cluster has room."""
+    return (
+        has_deleted_claim(evaluator.state, placement)
+        or _avoids_released_nodes(evaluator.state, placement)
+        or _books_unusable_node(evaluator, placement)
+    )
+
+
+def _books_unusable_node(evaluator: Evaluator, placement: Placement) -> bool:
+    """Return whether an unscheduled delegate's volumes rule out the node that is booked for it."""
+    state, seen = evaluator.state, placement.seen
+    if not placement.claims or seen is None or seen.node or not placement.should_delegate_run:
+        return False
+    node = state.inventory.nodes.get(placement.target, {}).get(placement.node)
+    pods = state.backlog.queue.compute_equivalence_class(state.backlog.proxies[placement.uid])
+    constraints = evaluator.adapt(pods, placement.target).constraints
+    excluded = find_node_exclusion(constraints, node) if node is not None else None
+    return excluded is not None and excluded.reason is Exclusion.NODE_AFFINITY
 
 
 def _avoids_released_nodes(state: State, placement: Placement) -> bool:

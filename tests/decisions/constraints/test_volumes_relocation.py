@@ -11,7 +11,7 @@ from tests.decisions.gang_world import all_in
 from tests.decisions.volume_world import VolumeWorld
 from tests.log_builder import node
 from tests.support.partial_groups import REPLICAS, SET, wait_for_evictions
-from tests.support.volume_reports import claim, mounts
+from tests.support.volume_reports import claim, mounts, only_on
 
 INFERRED = Group(name="db", size=1, inferred=True)
 with_and_without_local_wait = pytest.mark.parametrize("may_stay", [True, False])
@@ -203,3 +203,18 @@ def test_a_hold_does_not_hide_that_the_source_is_cordoned():
     world.mount("b", cpu=9000)
     world.place()
     assert world.reasons["b"]["c1"].reason is Exclusion.CLUSTER_CORDONED
+
+
+def test_a_stuck_pod_frees_a_booked_node_that_cannot_mount_its_volume():
+    world = VolumeWorld(0, 1)
+    world.mount("a")
+    assert world.place() == {"a": "c2"}
+    world.store_in("c2", affinity=only_on("zone", "other"))
+    world.stall("a")
+    world.wait(35)
+    assert world.withdraw() == ["a"]
+
+    world.delete_delegates("a")
+    world.mount("b", "logs")
+    world.wait(15)
+    assert world.place() == {"b": "c2"}
