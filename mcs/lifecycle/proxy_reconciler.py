@@ -34,7 +34,7 @@ import msgspec
 from mcs.events.decisions import PodDeferred, ProxyReleased
 from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pod_state import PodState, get_pod_state, has_finalizer
+from mcs.kubernetes.pod_state import PodState, find_fixed_target, get_pod_state, has_finalizer
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status import scheduled_condition
 from mcs.lifecycle import user_messages
@@ -171,7 +171,7 @@ def reconcile_proxy(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
     if list_non_mcs_scheduling_gates(proxy.spec):
         return ()
     if latest is None or not latest.decided or latest.is_revoked:
-        return _explain(view)
+        return _explain(view, keys)
     return _follow(view, latest, keys)
 
 
@@ -199,7 +199,7 @@ def _follow(view: ProxyView, latest: Placement, keys: Keys) -> tuple[ProxyStep, 
     shown = _show(view, latest)
     if shown or not latest.stage.is_final:
         return (*_bind(view, latest, keys), *shown)
-    return _explain(view)
+    return _explain(view, keys)
 
 
 def _release(view: ProxyView, released: ProxyReleased, keys: Keys) -> tuple[ProxyStep, ...]:
@@ -307,7 +307,7 @@ def _show_unstarted(latest: Placement, seen: DelegateObserved) -> tuple[ProxySte
     return (ShowDelegateStatus(seen, urgent=False, waits=waits or f"starts in cluster {where}"),)
 
 
-def _explain(view: ProxyView) -> tuple[ProxyStep, ...]:
+def _explain(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
     """Return the step that shows why the proxy waits, such as a rejection or a deferral."""
     reason, parts = scheduled_condition.WAITING_FOR_CLUSTER, []
     if view.latest is not None and view.latest.stage is PlacementStage.REJECTED:
@@ -318,6 +318,9 @@ def _explain(view: ProxyView) -> tuple[ProxyStep, ...]:
         # Put the forecast of the start time before the reasons why the pod is waiting. A long
         # message is truncated at its end, and the forecast must remain visible.
         parts += [view.expected] if view.expected else []
+        is_pinned_by_user = keys.clustername_annotation in (view.proxy.metadata.annotations or {})
+        if (target := find_fixed_target(view.proxy, keys)) and not is_pinned_by_user:
+            parts.append(user_messages.format_fixed_target(target))
         parts.append(format_deferral(view.deferred, view.proxy.metadata.name))
         # Only a group restart or manual action ends this wait, so omit the forecast. Omit an
         # earlier rejection too, because the command would be cut off if the message were too long.

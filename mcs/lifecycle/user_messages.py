@@ -130,6 +130,14 @@ def format_release_advice(placement: Placement) -> str:
     )
 
 
+def format_fixed_target(target: str) -> str:
+    """Return the remedy for a waiting pod whose binding ties it to a target."""
+    return (
+        f"the pod is already bound to node {format_virtual_node_name(target)}, so delete it and "
+        "create it again to use another cluster"
+    )
+
+
 def format_rejection(reason: str, message: str, placement: Placement | None) -> str:
     """Describe why a cluster rejected a delegate, with the API server's message."""
     where = placement.target if placement and placement.target else "the target"

@@ -124,6 +124,9 @@ class PendingPodDiagnosis:
         pin = "" if self._find_volume_cluster() else self._proxy.pinned_to
         if pin and obstacle.advice and any(each.is_pod_tied_elsewhere for each in self._clusters):
             unpin = f"Remove the clustername annotation, which allows only the cluster {pin}."
+            # The log does not distinguish the annotation from a binding to the virtual node.
+            if self._proxy.attempts:
+                unpin += " If the pod has no such annotation, delete it and create it again."
             return obstacle._replace(advice=(*obstacle.advice, unpin))
         return obstacle
 
