@@ -340,7 +340,8 @@ def _build_volume_policies(namespace: str, keys: Keys, roles: Sequence[str]) -> 
         *(build_claim_hold_policy(user, keys) if source else []),
         *(build_agent_volumes_policy(user, keys) if source else []),
         *(build_guest_claims_policy(user, keys) if target else []),
-        *(build_guest_volumes_policy() if target else []),
+        # A cluster that is only a target may be GKE Autopilot, which rejects policies for volumes.
+        *(build_guest_volumes_policy() if source and target else []),
         *build_agent_claims_policy(namespace, user, keys, source=source, target=target),
     ]
 

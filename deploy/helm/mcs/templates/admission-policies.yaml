@@ -161,6 +161,8 @@ metadata:
 spec:
   policyName: mcs-guest-claims
   validationActions: [Deny]
+{{- end }}
+{{- if and (has "source" .Values.agent.roles) (has "target" .Values.agent.roles) }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
