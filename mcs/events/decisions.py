@@ -47,7 +47,7 @@ class Exclusion(StrEnum):
             used the volume yet, so the claim can still move.
         VOLUME_UNAVAILABLE: No pod can mount a claim now. The detail names the claim and the cause.
         STORAGE_NOT_ALLOWED: The pod's namespace does not let the cluster store a new claim. The
-            detail is the command that allows it.
+            detail names the claim, and the command that allows it.
         STORAGE_NOT_OFFERED: The cluster offers the source no StorageClass for a new claim. The
             detail names the claim and the class.
         STORAGE_LIMIT: The new claims, which the detail names, exceed the source's storage limit.

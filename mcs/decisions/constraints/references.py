@@ -174,10 +174,11 @@ def _list_needs(state: State, pods: EquivalenceKey) -> tuple[Dependency, ...]:
     return tuple(each for each in pods.needs if each.kind != CLAIM or each.name not in following)
 
 
-def exclude_without_storage_consent(namespace: str, target: str) -> Excluded:
-    """Return a verdict with the command that lets a target store a namespace's new claims."""
-    command = f"kubectl label namespace {namespace} {STORAGE_LABELS}{target}={NAMESPACE_ENABLED}"
-    return Excluded(reason=Exclusion.STORAGE_NOT_ALLOWED, detail=command)
+def exclude_without_storage_consent(key: ClaimKey, target: str) -> Excluded:
+    """Return a verdict with the command that lets a target store a new claim."""
+    label = f"{STORAGE_LABELS}{target}={NAMESPACE_ENABLED}"
+    detail = f"for claim {key.scope}: kubectl label namespace {key.namespace} {label}"
+    return Excluded(reason=Exclusion.STORAGE_NOT_ALLOWED, detail=detail)
 
 
 def _explain_claim(state: State, excluded: Excluded, key: ClaimKey, target: str) -> Excluded:
@@ -187,7 +188,7 @@ def _explain_claim(state: State, excluded: Excluded, key: ClaimKey, target: str)
     if claim.problem:
         return Excluded(reason=excluded.reason, detail=f"{excluded.detail}: {claim.problem}")
     if claim.state is ClaimState.NEW and not is_shared_storage(state, key):
-        return exclude_without_storage_consent(key.namespace, target)
+        return exclude_without_storage_consent(key, target)
     return excluded
 
 

@@ -194,7 +194,7 @@ class VolumeConstraint(Constraint):
         if target == key.cluster:
             return None
         if not includes_target(get_storage_targets(self.state, key.cluster, key.namespace), target):
-            return exclude_without_storage_consent(key.namespace, target)
+            return exclude_without_storage_consent(key, target)
         if self._choose_profile(key, claim, target) is not None:
             return None
         detail = f"no StorageClass is allowed for claim {key.scope}"

@@ -31,6 +31,7 @@ IN_C2 = Excluded(
 NO_CLASS = excluded("storage-not-offered", "no StorageClass is allowed for claim default/data")
 NO_CONSENT = excluded(
     "storage-not-allowed",
+    "for claim default/data: "
     "kubectl label namespace default volumes.multicluster-scheduler/c2=enabled",
 )
 
