@@ -146,7 +146,7 @@ class _VolumesGenerator:
         self._targets = [cluster.name for cluster in self.clusters if "target" in cluster.roles]
 
     def draw_time_s(self) -> float:
-        """Draw a time, preferring the moments when a claim is held and its first pod starts."""
+        """Return a random time, usually while a claim is held and its first pod is starting."""
         low_s, high_s = self._random.choice(((0, 0.15), (0.9, 1.4), (0, 4), (0, 15), (0, 15)))
         return round(_FIRST_PODS_S + self._random.uniform(low_s, high_s), 3)
 
@@ -224,7 +224,7 @@ class _VolumesGenerator:
         yield DeleteDelegate(at_s=at_s + random.uniform(0.6, 0.9), number=0, grace_s=0)
 
     def draw_node_disruption(self) -> Operation:
-        """Draw the loss or the drain of a node. A node-local disk is lost with its node."""
+        """Return a random operation that drains a node, or removes it with its local disks."""
         random = self._random
         at_s, for_s = self.draw_time_s(), round(random.uniform(1, 15), 2)
         cluster = random.choice((*self.clusters, self.clusters[1]))

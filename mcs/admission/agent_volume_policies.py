@@ -100,8 +100,8 @@ def build_agent_claims_policy(
         target: Whether the cluster is a target.
     """
     was_guest = _cel_is_guest("oldObject", keys)
-    # The agent tests a hold with a dry run that `mcs-claim-hold` must deny. This policy allows that
-    # dry run, because the API server reports only one denial.
+    # The agent tests a hold with a dry run that `mcs-claim-hold` must deny. The API server reports
+    # only one denial, so a denial by this policy could hide the expected one.
     is_probe = f"request.dryRun && {build_cel_has_annotation('object', SELECTED_NODE)}"
     policy = build_admission_policy(
         AGENT_CLAIMS_POLICY,

@@ -23,7 +23,7 @@ WRITE = f"head -c 1000000 /dev/urandom >>/data/file && {READ}"
 
 @contextmanager
 def start_clusters(*more, **options):
-    """Start the two clusters and any others, and close them at the end of the `with` block."""
+    """Run `source`, `target` and any additional clusters until the `with` block ends."""
     federation = Federation("source", "target", *more, volumes=True, **options)
     try:
         asyncio.run(federation.start())

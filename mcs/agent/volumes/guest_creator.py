@@ -46,7 +46,7 @@ class GuestPreparation:
     """The progress of preparing the guest claims of one placement.
 
     Attributes:
-        user: The entry with which the guest claims list the placement.
+        user: The placement's entry in the `mounted-by` annotation of each guest claim.
         guests: The name of each guest claim that is ready, by the name of the source's claim.
         error: The reason why the last attempt has failed, if a retry may succeed.
     """

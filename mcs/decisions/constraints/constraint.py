@@ -126,7 +126,7 @@ class Constraint:
         return pods
 
     def find_required_cluster(self, pods: EquivalenceClass) -> str:
-        """Return the only cluster in which the pods can ever run, or "" if they can move.
+        """Return the cluster to which the pods are permanently tied, or "" if there is none.
 
         An example is the cluster that stores the pods' data. mcs never withdraws a stuck pod from
         that cluster. A member of an inferred group runs there even if its group runs elsewhere.
@@ -135,7 +135,7 @@ class Constraint:
         return ""
 
     def list_tied_pods(self, placements: Sequence[Placement]) -> Iterable[str]:
-        """Return the UIDs of the pods that must move too if these pods leave their target."""
+        """Return the UIDs of other pods that must be withdrawn together with `placements`."""
         return ()
 
     def adapt(self, pods: EquivalenceClass, cluster: str) -> EquivalenceClass:

@@ -105,13 +105,17 @@ class VolumeConstraint(Constraint):
         limited = list_targets(key.source, self._list_unsettled(pods))
         return (
             watch_namespace(key.namespace),
-            *(hint for each in list_claim_keys(key) for hint in _watch_claim(self.state, each)),
+            *(
+                hint
+                for each in list_claim_keys(key)
+                for hint in _list_claim_hints(self.state, each)
+            ),
             *(Hint(_measure_usage, (key.source, target)) for target in limited),
         )
 
     def list_booking_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
         """Return a hint for each claim whose cluster is chosen by placing one of these pods."""
-        return [Hint(_describe_claim, (key,), key.scope) for key in self._list_unsettled(pods)]
+        return [_watch_claim(key) for key in self._list_unsettled(pods)]
 
     # -- Clusters --------------------------------------------------------------------------------
 
@@ -412,9 +416,14 @@ def _measure_usage(fleet: FleetView, source: str, target: str) -> tuple[int, int
     return state.objects.guests.sizes[source, target] + expected, users.departures.get(target)
 
 
-def _watch_claim(state: State, key: ClaimKey) -> Iterator[Hint]:
+def _watch_claim(key: ClaimKey) -> Hint:
+    """Return the hint that changes when a claim or its placed pods change."""
+    return Hint(_describe_claim, (key,), key.scope)
+
+
+def _list_claim_hints(state: State, key: ClaimKey) -> Iterator[Hint]:
     """Yield the hints for a claim and for its guest claim, which are reported separately."""
-    yield Hint(_describe_claim, (key,), key.scope)
+    yield _watch_claim(key)
     if (claim := get_claim(state, key)) and claim.guest:
         yield Hint(_describe_claim, (key,), format_claim_scope(key.namespace, claim.guest))
 

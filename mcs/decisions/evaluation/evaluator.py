@@ -151,7 +151,7 @@ class Evaluator:
         return self._rules[pods].clusters.names
 
     def find_required_cluster(self, pods: EquivalenceClass) -> str:
-        """Return the only cluster in which the pods can ever run, or "" if they can move."""
+        """Return the cluster to which the pods are permanently tied, or "" if there is none."""
         clusters = (each.find_required_cluster(pods) for each in self._rules[pods].constraints)
         return next(filter(None, clusters), "")
 
