@@ -72,7 +72,7 @@ TRANSITIONS: Final = (
         {PLACED_LOCALLY}, PodAction.REQUEUE, HELD, "The hold of a stuck group member works."
     ),
     Transition({PLACED_LOCALLY}, PodAction.BIND, REMOTE, "An older scheduler moves a stuck pod."),
-    Transition({GATED, HELD}, PodAction.HOLD, None, "A new placement needs its own hold."),
+    Transition({GATED, HELD}, PodAction.HOLD, None, "A new placement or a gate removal follows."),
     # This request does not depend on the pod's version, so it can arrive after a binding.
     Transition(
         UNGATED_STATES | LOCAL_STATES | {REMOTE},

@@ -13,7 +13,13 @@ import msgspec
 
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pod_state import find_hold, find_local_placement, get_pod_state, has_finalizer
+from mcs.kubernetes.pod_state import (
+    PodState,
+    find_hold,
+    find_local_placement,
+    get_pod_state,
+    has_finalizer,
+)
 from mcs.lifecycle.transitions import PodAction, Transition, find_transition
 from mcs.names import Keys
 from mcs.ports import WatchEventType
@@ -95,9 +101,12 @@ class TransitionChecker:
         finalizers = has_finalizer(new, keys) - has_finalizer(old, keys)
         if find_local_placement(new, keys) not in {None, find_local_placement(old, keys)}:
             return PodAction.RUN_LOCALLY
+        keeps_gates = old.spec.scheduling_gates == new.spec.scheduling_gates
+        if new_hold and not keeps_gates and get_pod_state(new, keys) is PodState.HELD:
+            # A hold takes effect with a delay, so it must exist before it replaces the gate.
+            return PodAction.REPLACE_GATE if old_hold else None
         if new_hold and new_hold != old_hold:
-            keeps_gates = old.spec.scheduling_gates == new.spec.scheduling_gates
-            return PodAction.HOLD if keeps_gates else PodAction.REPLACE_GATE
+            return PodAction.HOLD
         if old_hold and find_local_placement(old, keys):
             return PodAction.END_HOLD if find_local_placement(new, keys) else PodAction.REQUEUE
         if finalizers > 0 or (not finalizers and old.spec.tolerations != new.spec.tolerations):

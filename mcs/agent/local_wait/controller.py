@@ -20,6 +20,7 @@ from mcs.admission.claim_election import ELECTED_BY_CLAIM
 from mcs.admission.hold_policy import HOLD_POLICY
 from mcs.agent.context import AgentContext
 from mcs.agent.feedback.feedback import ProxyFeedbackController
+from mcs.agent.holds.verifier import SETTLE_S
 from mcs.agent.local_wait.backlog import SourceBacklog, build_backlog_entry
 from mcs.agent.local_wait.scheduler_activity import SchedulerActivityMonitor
 from mcs.agent.pod_state_writer import PodStateWriter
@@ -77,6 +78,7 @@ class _WaitRecord:
         readmitted_at_s: The time at which the scheduler stopped keeping the pod out of its source.
         patched_version: The last resourceVersion that this controller has patched.
         ended_hold: The value of the hold label that this controller has removed for good.
+        held_since_s: The time since which the pod has had a hold, or infinity if it has none.
     """
 
     trusts_gate: bool = False
@@ -85,6 +87,7 @@ class _WaitRecord:
     readmitted_at_s: float = -math.inf
     patched_version: str | None = None
     ended_hold: str | None = None
+    held_since_s: float = math.inf
 
 
 class LocalWaitController:
@@ -222,6 +225,14 @@ class LocalWaitController:
                 # The watch is still delivering versions from before the removal. The admission
                 # policy would refuse a second patch, because the pod is no longer held.
                 return None
+            case HoldPod(replace_gate=True) if not find_hold(pod, self._keys):
+                # The API server enforces a hold with a delay, in which kube-scheduler could bind an
+                # ungated pod. So set the hold first, and remove the gate later.
+                await self._patch(pod, HoldPod(), record)
+            case HoldPod(replace_gate=True) if (
+                self._clock.monotonic() < record.held_since_s + SETTLE_S
+            ):
+                return SETTLE_S / 4
             case WaitLocally() | HoldPod() | EndHold():
                 await self._patch(pod, step, record)
             case FinishProxy():
@@ -338,6 +349,8 @@ class LocalWaitController:
         )
         if record.situation != situation:
             record.situation, record.idle_since_s = situation, now_s
+        is_held = find_hold(pod, self._keys)
+        record.held_since_s = min(record.held_since_s, now_s) if is_held else math.inf
         waits_for_share = self._backlog.must_wait_for_share(pod.metadata.uid)
         if waits_for_share or is_kept_out_by_scheduler(log.deferred, self._context.name):
             self._scheduler.add_pod(pod.metadata.uid)

@@ -9,10 +9,11 @@ from collections import Counter
 
 import pytest
 
+from mcs.agent.holds.verifier import SETTLE_S
 from mcs.agent.local_wait import backlog
 from mcs.events.decisions import Policy
 from mcs.kubernetes.kinds import NAMESPACES, PODS
-from mcs.kubernetes.pod_state import PodState, get_pod_state
+from mcs.kubernetes.pod_state import PodState, find_hold, get_pod_state
 from mcs.lifecycle.local_wait import NO_DECISION_S
 from mcs.names import OPEN_NAMESPACE
 from mcs.testing.nodes import add_node
@@ -104,6 +105,23 @@ async def test_only_a_higher_priority_overtakes_held_pods(priority, state):
         await submit(world, "z", 1, priority=priority, preemptionPolicy="Never")
 
         assert await count_states(world, "z") == {state: 1}
+
+
+@pytest.mark.parametrize("fields", [{}, {"schedulingGates": [{"name": "example.com/last"}]}])
+async def test_a_gate_stays_until_the_api_server_enforces_the_hold_that_replaces_it(fields):
+    async with run_full_source() as world:
+        await submit(world, "x", 1)
+        submitting = asyncio.create_task(submit(world, "y", 1, **fields))
+        overlap_s = 0
+
+        while not submitting.done():
+            await asyncio.sleep(0.25)
+            pod = await world.source.get(PODS, "p0", namespace="y")
+            if find_hold(pod, KEYS) and get_pod_state(pod, KEYS) is GATED:
+                overlap_s += 0.25
+
+        assert get_pod_state(pod, KEYS) is HELD
+        assert overlap_s >= SETTLE_S
 
 
 async def test_holds_end_when_no_scheduler_is_active():
