@@ -24,6 +24,7 @@ from simulator.checkers.final_state import (
 )
 from simulator.checkers.free_capacity import FreeCapacity
 from simulator.checkers.journal import Journal
+from simulator.checkers.logged_bugs import LoggedBugChecker
 from simulator.checkers.logged_decisions import LoggedDecisions
 from simulator.checkers.object_history import ObjectHistory
 from simulator.checkers.permissions import PermissionChecker, SecretScanner
@@ -84,6 +85,7 @@ class Checkers:
         self.copies = SecretCopyChecker(clusters, self.history, keys, self.violations)
         self._permissions = PermissionChecker(self.violations)
         self._scanner = SecretScanner(secrets or {}, self.violations)
+        self._bugs = LoggedBugChecker(self.violations)
         listeners = (
             *(self._scanner.on_message, self._permissions.on_message),
             *(self.logged.on_message, self.scale_ups.on_message),
@@ -106,6 +108,7 @@ class Checkers:
     def close(self) -> None:
         """Detach from the `mcs` logger, which all runs in this Python process share."""
         self._scanner.close()
+        self._bugs.close()
 
     # -- called by the World -------------------------------------------------------------------
 
