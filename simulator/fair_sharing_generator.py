@@ -55,7 +55,9 @@ def generate_fair_sharing_plan(seed: int, random: Random) -> Plan:
     if chance < _LATE_OPTION_RATE:
         workload.append(EnableFairSharing(at_s=at_s))
     elif chance < _LATE_OPTION_RATE + _UPGRADE_RATE:
-        workload.append(Upgrade(at_s=at_s, for_s=4.0, agents=_LAST_SCHEMA_WITHOUT_FAIR_SHARING))
+        # With an odd seed, fair sharing is already on before the upgrade.
+        schema = _LAST_SCHEMA_WITHOUT_FAIR_SHARING + seed % 2
+        workload.append(Upgrade(at_s=at_s, for_s=4.0, agents=schema))
     # A restarted agent first waits for the Lease of its predecessor to expire.
     restarted_s = at_s + 30 if chance < _LATE_OPTION_RATE + _UPGRADE_RATE else 0
     faults = draw_short_faults(random, clusters) if random.random() < _FAULT_RATE else []

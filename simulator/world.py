@@ -18,6 +18,7 @@ from mcs.agent.agent import Agent
 from mcs.agent.controllers import CONTROLLERS
 from mcs.events import codec, subjects
 from mcs.events.decisions import Policy
+from mcs.events.features import get_features
 from mcs.events.frames import SCHEMA, ObservationFrame
 from mcs.events.observations import OperatorAction, OperatorCommanded
 from mcs.kubernetes.kinds import PODS, SECRETS
@@ -360,7 +361,8 @@ class World:
         draw_id: Callable[[], str],
     ) -> StartedProcess:
         timings, schema = self.plan.timings, self.plan.schema or SCHEMA
-        is_fair = self.fair_sharing and name in self.upgraded
+        was_supported = get_features(self._initial_agent_schema).fair_sharing
+        is_fair = self.fair_sharing and (name in self.upgraded or was_supported)
         policy = Policy(
             fair_sharing=is_fair,
             weights=self.plan.weights if is_fair else {},

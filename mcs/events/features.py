@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Annotated, Final, NamedTuple, get_type_hints
 
-SCHEMAS_WITH_NEW_STATE: Final = (4, 5, 7, 8, 9, 12, 13, 14, 15, 16)
+SCHEMAS_WITH_NEW_STATE: Final = (4, 5, 7, 8, 9, 12, 13, 14, 15, 16, 17)
 """The schema versions whose events produce a state that an older scheduler cannot compute."""
 
 
@@ -56,6 +56,11 @@ class SchemaFeatures(NamedTuple):
         replacement_claims: A gang's storage verdict counts the claims of replacement members.
         unusable_bookings: A stuck pod that cannot be bound to its booked node frees that node.
         lending: The pods of a preemptible source give way to the pods of their target.
+        sized_preemption: A job preempts other sources only if all of it fits in the entitlement.
+        displaced_bookings: A source at its share leaves room for pods that lost their booked nodes.
+        single_exemptions: A source gets no exemption while the job of its last one holds capacity.
+        share_tolerance: A large job may reserve nodes while its team is ahead by at most one pod.
+        gangs_reserve_first: Under fair sharing, gangs reserve before all but starving pods.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -94,6 +99,11 @@ class SchemaFeatures(NamedTuple):
     replacement_claims: Annotated[bool, 16]
     unusable_bookings: Annotated[bool, 16]
     lending: Annotated[bool, 16]
+    sized_preemption: Annotated[bool, 17]
+    displaced_bookings: Annotated[bool, 17]
+    single_exemptions: Annotated[bool, 17]
+    share_tolerance: Annotated[bool, 17]
+    gangs_reserve_first: Annotated[bool, 17]
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

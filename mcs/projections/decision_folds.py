@@ -109,6 +109,7 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
             state.objects.remove_cluster(event.cluster)
             state.rests.remove_cluster(event.cluster)
             state.exempted_ms.pop(event.cluster, None)
+            state.exempted_uids.pop(event.cluster, None)
             state.lifetimes.remove_cluster(event.cluster)
             state.ledger.mark_target_removed(event.cluster)
             state.backlog.remove_cluster(event.cluster, state.observed.sequence + 1)
@@ -153,7 +154,7 @@ def _fold_node_reservation(state: ProjectionTables, event: NodesReserved | Nodes
     if isinstance(event, NodesReserved):
         state.node_reservations[event.uid] = event
         if event.is_exempt:
-            state.exempted_ms[event.source] = state.elapsed_ms
+            _record_exemption(state, event)
         if state.features.pod_lifetimes:
             now_s = state.now_ns // 1_000_000_000
             state.lifetimes.record_reservation(event, state.inventory, now_s)
@@ -163,6 +164,14 @@ def _fold_node_reservation(state: ProjectionTables, event: NodesReserved | Nodes
             state.backlog.pause_reservations(event)
     # A reservation changes where other waiting pods fit.
     state.backlog.queue.changes.add(event.uid)
+
+
+def _record_exemption(state: ProjectionTables, event: NodesReserved) -> None:
+    state.exempted_ms[event.source] = state.elapsed_ms
+    if state.features.single_exemptions and (holder := state.backlog.proxies.get(event.uid)):
+        members = state.backlog.queue.groups.get(holder.group_key) if holder.group else None
+        others = members.list_starting_together() if members else ()
+        state.exempted_uids[event.source] = sorted({event.uid, *others})
 
 
 def _evict(state: ProjectionTables, event: ProxyEvicted) -> None:

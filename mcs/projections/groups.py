@@ -80,6 +80,12 @@ class GroupMembers:
         """Whether some members wait while others run or are about to run."""
         return bool(self.waiting) and len(self.served) > len(self.ended)
 
+    def list_starting_together(self) -> list[str]:
+        """Return the UIDs of the waiting members that would be placed in one step."""
+        is_new_inferred = self.is_inferred and not self.served
+        count = len(self.waiting) if is_new_inferred else max(0, self.size - len(self.served))
+        return [uid for *_, uid in self.waiting.islice(0, count)]
+
     def list_active_placements(self, ledger: Ledger) -> list[Placement]:
         """Return the placements of the members that run or are about to run, sorted by UID."""
         placements = map(ledger.get_live_placement, sorted(self.served.keys() - self.ended))

@@ -46,6 +46,7 @@ _PLAIN_FIELDS: Final = (
     "node_reservations",
     "last_cycle_ms",
     "exempted_ms",
+    "exempted_uids",
 )
 """The attributes of `State` that are serialized without conversion."""
 
@@ -81,6 +82,7 @@ class _StateDump(msgspec.Struct, kw_only=True):
     node_reservations: dict[str, NodesReserved] = {}
     last_cycle_ms: int = 0
     exempted_ms: dict[str, int] = {}
+    exempted_uids: dict[str, list[str]] = {}
     history: list[WorkloadPastRuns] = []
     groups: GroupRecordsDump = msgspec.field(default_factory=GroupRecordsDump)
     lifetimes: LifetimesDump = msgspec.field(default_factory=LifetimesDump)

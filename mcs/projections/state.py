@@ -287,6 +287,7 @@ class State(ProjectionTables):
             *([self.node_reservations] if self.node_reservations else ()),
             *([self.last_cycle_ms] if self.last_cycle_ms else ()),
             *([self.exempted_ms] if self.exempted_ms else ()),
+            *([self.exempted_uids] if self.exempted_uids else ()),
         )
         return combine_digests(
             self.membership.digest(),

@@ -32,6 +32,7 @@ class ProjectionTables:
         failed_gangs: The back-offs of gangs that started in part, by group and then by cluster.
         node_reservations: The current reservation of each pod that has reserved nodes, by UID.
         exempted_ms: The log time of each source's last reservation with `is_exempt`.
+        exempted_uids: The pods for which each source made that reservation.
         team_usage: A cache, which `read_team_usage` brings up to date.
         rules: The activated version of the rules.
         schema: The activated schema version, which agents may write.
@@ -52,6 +53,7 @@ class ProjectionTables:
         self.failed_gangs: dict[str, dict[str, Backoff]] = {}
         self.node_reservations: dict[str, NodesReserved] = {}
         self.exempted_ms: dict[str, int] = {}
+        self.exempted_uids: dict[str, list[str]] = {}
         self.ledger = Ledger()
         self.backlog = ProxyTable(self.ledger)
         self.groups = GroupRecords(self.backlog.queue.runs)

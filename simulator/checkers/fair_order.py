@@ -6,6 +6,7 @@
 - Once a pod has waited for `OWNER_AGE_S`, a source may use its own nodes regardless of its share.
   If capacity is scarce, a single pod of that age comes before all guests in its own cluster.
 - A pod needs an exemption to begin a reservation while an equal pod of an earlier source waits.
+  For a job that is larger than its source's average pod, the source counts with one such pod less.
 """
 
 from __future__ import annotations
@@ -66,6 +67,10 @@ class FairOrder:
         fleet, holder, target = self._fleet, self._fleet.pods[event.uid], event.nodes[0].cluster
         if event.is_exempt or fleet.count_room(holder):
             return
+        own_share, used = self._compute_share(holder.source, ()), self._sum_usage(holder.source, ())
+        size = self._divide(sum((Counter(node.requests) for node in event.nodes), Counter[str]()))
+        if size * used[PODS] > self._divide(used):
+            own_share -= own_share / used[PODS]
         for pod in filter(fleet.is_untried, fleet.pods.values()):
             reserved = [each for each in fleet.reservations if each.source == pod.source]
             if (
@@ -73,8 +78,7 @@ class FairOrder:
                 and not (pod.seen.group or pod.rules or fleet.locate(pod))
                 and fleet.is_responsive(target, pod.source)
                 and fleet.count_within_limits(pod, target, reserved) > 0
-                and self._compute_share(pod.source, (), reserved)
-                < self._compute_share(holder.source, ())
+                and self._compute_share(pod.source, (), reserved) < own_share
             ):
                 yield f"reserves nodes for {event.name}, but the source of {pod.seen.name} has less"
 
@@ -91,18 +95,26 @@ class FairOrder:
         self, team: str, ignored: Collection[str], reserved: Sequence[NodesReserved] = ()
     ) -> Fraction:
         """Return the dominant share of `SOURCE` or `SOURCE/NAMESPACE`, divided by its weight."""
-        fleet, reference = self._fleet, self._fleet.reference
-        capacity, used = Counter[str](), Counter[str]()
-        for (cluster, _), (node, _) in reference.nodes.items():
-            if cluster in fleet.shared_targets:
-                capacity.update(node.allocatable)
+        used = self._sum_usage(team, ignored)
+        for part in (node for each in reserved for node in each.nodes):
+            used.update(part.requests)
+        return self._divide(used) / self._fleet.policy.weights.get(team, 1)
+
+    def _sum_usage(self, team: str, ignored: Collection[str]) -> Counter[str]:
+        fleet, reference, used = self._fleet, self._fleet.reference, Counter[str]()
         charged = (reference.placed[key] for key in reference.charges if key in reference.placed)
         booked = (event for uid, event in fleet.booked.items() if uid not in ignored)
         for event in (*charged, *booked):
             is_of_team = team in {event.source, f"{event.source}/{event.namespace}"}
             if is_of_team and event.node and event.target in fleet.shared_targets:
                 used.update({**event.requests, PODS: 1})
-        for part in (node for each in reserved for node in each.nodes):
-            used.update(part.requests)
+        return used
+
+    def _divide(self, used: Counter[str]) -> Fraction:
+        """Return the largest fraction of any of the fleet's resources that `used` takes."""
+        capacity = Counter[str]()
+        for (cluster, _), (node, _) in self._fleet.reference.nodes.items():
+            if cluster in self._fleet.shared_targets:
+                capacity.update(node.allocatable)
         shares = (Fraction(used[name], total) for name, total in capacity.items() if total)
-        return max(shares, default=Fraction()) / fleet.policy.weights.get(team, 1)
+        return max(shares, default=Fraction())

@@ -70,7 +70,7 @@ OF_FAIR_SHARING = (
     build_defect(
         "fair sharing lets a team above its share reserve at any time",
         "I15",
-        Edit(FairReservations._may_begin, "rivals.find(proxy)", "False"),
+        Edit(FairReservations._may_begin, "if rivals.find(", "if False and rivals.find("),
     ),
     build_defect(
         "fair sharing never lets a team above its share reserve",

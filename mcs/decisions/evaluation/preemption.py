@@ -248,11 +248,19 @@ class PreemptionPlanner:
         The whole node is left out, because kube-scheduler chooses among its lower-priority pods.
         """
         source, shares = pods.key.source, self._evaluator.preemption_shares
-        if not len(rows) or shares.may_preempt_others(source):
+        started = self._evaluator.reserved.placed_gangs
+        if not len(rows) or shares.may_preempt_others(source, shares.get_demand(pods, started)):
             return rows
-        is_remote = self._columns.place[rows] != self._columns.numbers.get(source, -1)
-        is_spared = is_remote & self._get_usage(pods).has_other_sources(rows, source)
-        return np.asarray(rows[~is_spared])
+        columns, usage = self._columns, self._get_usage(pods)
+        is_spared = usage.has_other_sources(rows, source)
+        if columns.overcommitments and self._evaluator.features.displaced_bookings:
+            # A node without victims can look free although a pod that has lost its booked node
+            # needs the room. kube-scheduler would then preempt a pod of any source.
+            is_overcommitted = np.zeros(len(columns.clusters), np.bool_)
+            is_overcommitted[[*columns.overcommitments]] = True
+            is_spared |= is_overcommitted[columns.place[rows]] & (usage.amounts[0, rows] == 0)
+        is_remote = columns.place[rows] != columns.numbers.get(source, -1)
+        return np.asarray(rows[~(is_remote & is_spared)])
 
     def _count_on_nodes(self, pods: EquivalenceClass, rows: Rows) -> Column:
         if not len(rows):

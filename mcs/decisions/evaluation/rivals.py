@@ -15,6 +15,7 @@ from mcs.decisions.queue.fair_order import FairQueue
 from mcs.events.decisions import Fits, Insufficient, NodesReserved
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.proxy import Proxy
+from mcs.projections.team_shares import get_weight
 from mcs.projections.team_usage import Team, add_amounts, list_teams
 from mcs.quantities import Resources, add
 
@@ -51,13 +52,20 @@ class Rivals:
                 add_amounts(self._reserved.setdefault(team, {}), node.requests)
         self._ranked.clear()
 
-    def find(self, proxy: Proxy, *, within_source: bool = False) -> Team | None:
-        """Return the namespace of a waiting pod's rival, or None if the pod has no rival."""
+    def find(self, proxy: Proxy, *, within_source: bool = False, size: int = 0) -> Team | None:
+        """Return the namespace of a waiting pod's rival, or None if the pod has no rival.
+
+        Args:
+            proxy: The waiting pod.
+            within_source: Whether to return only a namespace of the pod's own source.
+            size: The dominant share of the pod or its gang. If that exceeds the average pod of its
+                team, a rival must be behind the team by more than such an average pod.
+        """
         pods = self._queue.get_equivalence_class(proxy.uid)
         if pods is None or not isinstance(self._evaluator.queue, FairQueue):
             return None
         needs = add_pod_slot(pods.requests)
-        for other, resource in self._list_conflicts(proxy, self._list_classes_ahead(proxy)):
+        for other, resource in self._list_conflicts(proxy, self._list_classes_ahead(proxy, size)):
             if resource in needs and (other.key.source == proxy.source or not within_source):
                 return other.key.source, other.key.namespace
         return None
@@ -103,19 +111,25 @@ class Rivals:
         ranked = reversed(self._rank(source if namespace else ""))
         yield from takewhile(lambda other: self._get_share(other) > share, ranked)
 
-    def _list_classes_ahead(self, proxy: Proxy) -> Iterator[EquivalenceClass]:
+    def _list_classes_ahead(self, proxy: Proxy, size: int) -> Iterator[EquivalenceClass]:
         source, namespace = list_teams(proxy.source, proxy.namespace)
-        elsewhere = (each for name, _ in self._list_ahead(source) for each in self._rank(name))
+        sources = self._list_ahead(source, size)
+        elsewhere = (each for name, _ in sources for each in self._rank(name))
         yield from self._list_first_classes(elsewhere)
-        for pods in self._list_first_classes(self._list_ahead(namespace)):
+        for pods in self._list_first_classes(self._list_ahead(namespace, size)):
             if pods.orders[0][0] <= proxy.queue_sort_key[0]:
                 yield pods
 
-    def _list_ahead(self, team: Team) -> Iterator[Team]:
+    def _list_ahead(self, team: Team, size: int) -> Iterator[Team]:
         """Yield the sources, or sibling namespaces, with a smaller weighted share than `team`."""
         source, namespace = team
+        share = self._get_share(team)
+        # The team that got the last free slot is slightly ahead. If its small pods keep replacing
+        # each other, it stays ahead, and its large job would always have a rival.
+        if size and (average := self._order.compute_average_pod_share(team)) < size:
+            share -= average // get_weight(self._evaluator.state.policy, team)
         for other in self._rank(source if namespace else ""):
-            if self._get_share(other) >= self._get_share(team):
+            if self._get_share(other) >= share:
                 return
             yield other
 

@@ -2,7 +2,8 @@
 
 Every team must honor a reservation, so a pod begins no reservation while it has a rival (see
 `evaluation.rivals`). That rule alone would starve a team whose share consists of pods that never
-end. Each source therefore gets an *exemption* for its oldest pod, every two hours by default.
+end. Each source therefore gets an *exemption* for its oldest pod, every two hours by default. The
+next exemption also waits until that job has ended, or endless pods would gradually take the fleet.
 
 A large job gets its share only by reserving, because capacity becomes free in small pieces. If the
 pieces go to a team that has more, the job reserves after one tick instead of `reserve_after_s`.
@@ -13,10 +14,13 @@ from __future__ import annotations
 import heapq
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
+from enum import IntEnum, auto
+from functools import cached_property
 from typing import Final, cast
 
 import msgspec
 
+from mcs.decisions.capacity.drained import add_pod_slot
 from mcs.decisions.capacity.placed_pods import add_pod_requests
 from mcs.decisions.capacity.scale_up import was_created_by
 from mcs.decisions.evaluation.evaluator import Evaluator
@@ -28,12 +32,31 @@ from mcs.decisions.queue.fair_order import FairQueue
 from mcs.decisions.queue.order import Rank
 from mcs.decisions.reservations.planner import ReservationPlanner
 from mcs.events.decisions import NodesReleased, NodesReserved
+from mcs.projections.team_shares import read_team_usage
+from mcs.projections.team_usage import TeamUsage
+from mcs.quantities import Resources
 
 WAITS_PER_EXEMPTION: Final = 4
 """An exempt pod's age and the time between two exemptions, as a multiple of `reserve_after_s`."""
 
+WAITS_UNTIL_STARVING: Final = 24
+"""The age at which an exempt pod reserves even before gangs, as a multiple of `reserve_after_s`."""
+
 _MAX_OLDEST: Final = 32
 """The number of a source's oldest classes that try in turn to use its exemption."""
+
+
+class _Tier(IntEnum):
+    """The order in which pods without a reservation try to reserve nodes."""
+
+    # The review of a paused pod marks its released nodes as taken, so that no other pod reserves
+    # those nodes during the pause.
+    PAUSED = auto()
+    STARVING = auto()
+    # A small fleet serves one reservation at a time, and a single pod often starts without one.
+    GANG = auto()
+    EXEMPT = auto()
+    OTHER = auto()
 
 
 class FairReservations:
@@ -71,7 +94,14 @@ class FairReservations:
             for source in self._lot.by_source
             if state.exempted_ms.get(source, cutoff_ms) <= cutoff_ms
             and (planner.spare_reviews or planner.reviews.includes(source))
+            and not any(map(self._holds_capacity, state.exempted_uids.get(source, ())))
         }
+
+    def _holds_capacity(self, uid: str) -> bool:
+        state = self._state
+        placement = state.ledger.get_live_placement(uid)
+        is_running = placement is not None and placement.id in state.inventory.placed
+        return is_running or uid in state.node_reservations
 
     def _review_due(self, review: Callable[[Refusal], None], placed: Collection[str]) -> None:
         planner, held = self._planner, self._evaluator.reserved.held
@@ -81,7 +111,11 @@ class FairReservations:
         # `_may_begin` decides which pods may reserve before they are `reserve_after_s` old.
         planner.min_age_s = get_tick_s(self._state)
         rivals = Rivals(self._evaluator, placed)
-        exempt = {each for each in oldest if rivals.find(each.proxy)}
+        exempt = {
+            each
+            for each in oldest
+            if self._is_starving(each) or rivals.find(each.proxy, size=self._compute_size(each))
+        }
         for rank, refusal in self._sort(due | exempt | self._lot.paused, exempt):
             while planner.keep_skipped_holder(rank):
                 pass
@@ -101,15 +135,21 @@ class FairReservations:
 
     def _may_begin(self, refusal: Refusal, rivals: Rivals) -> bool:
         """Return whether a pod has no rival, and either is old enough or may reserve early."""
-        proxy, group = refusal.proxy, refusal.group
-        if rivals.find(proxy):
+        proxy = refusal.proxy
+        is_old = was_created_by(proxy, self._now_s - self._state.policy.reserve_after_s)
+        if rivals.find(proxy, size=self._compute_size(refusal) if is_old else 0):
             return False
-        if was_created_by(proxy, self._now_s - self._state.policy.reserve_after_s):
-            return True
-        demand: Counter[str] = Counter()
-        for pods, count in Counter((group and group.unplaced) or [refusal.pods]).items():
-            add_pod_requests(demand, pods.requests, count)
-        return rivals.is_overtaken_by_larger_team(proxy, demand)
+        return is_old or rivals.is_overtaken_by_larger_team(proxy, _sum_requests(refusal))
+
+    def _compute_size(self, refusal: Refusal) -> int:
+        """Return the dominant share of a pod or gang, or 0 if the log's schema ignores sizes."""
+        if not self._state.features.share_tolerance:
+            return 0
+        return self._usage.compute_share(_sum_requests(refusal))
+
+    @cached_property
+    def _usage(self) -> TeamUsage:
+        return read_team_usage(self._state)
 
     def _list_due(self) -> set[Refusal]:
         lot, planner = self._lot, self._planner
@@ -133,20 +173,44 @@ class FairReservations:
     ) -> Iterator[tuple[Rank | None, Refusal]]:
         """Yield each pod with its rank among the reservations, or with None if it is behind all."""
         order = cast("FairQueue", self._evaluator.queue)
-        positioned, first, others = [], [], []
+        positioned, others = [], []
         for each in refusals:
-            is_paused = self._now_s < each.proxy.paused_until_s
             if (position := order.find_position(each.sort_key)) is not None:
                 positioned.append(((position, *each.sort_key), each))
-            elif is_paused or each in exempt:
-                # Review pods with a paused reservation first. Their review marks the released nodes
-                # as taken, so that no other pod reserves those nodes during the pause.
-                first.append(((not is_paused, *_get_age(each)), each))
-            else:
-                others.append((order.get_rank(each.sort_key), each))
+                continue
+            tier = self._get_tier(each, is_exempt=each in exempt)
+            is_by_share = tier in {_Tier.GANG, _Tier.OTHER}
+            key = order.get_rank(each.sort_key) if is_by_share else _get_age(each)
+            if tier is _Tier.STARVING:
+                # The sources take turns, or the source with the oldest backlog would always win.
+                key = self._state.exempted_ms.get(each.proxy.source, 0), *key
+            others.append(((tier, *key), each))
         yield from sorted(positioned)
-        yield from ((None, each) for _, each in (*sorted(first), *sorted(others)))
+        yield from ((None, each) for _, each in sorted(others))
+
+    def _get_tier(self, refusal: Refusal, *, is_exempt: bool) -> _Tier:
+        if self._now_s < refusal.proxy.paused_until_s:
+            return _Tier.PAUSED
+        if is_exempt and self._is_starving(refusal):
+            return _Tier.STARVING
+        is_gang = refusal.group is not None and len(refusal.group.unplaced) > 1
+        if is_gang and self._state.features.gangs_reserve_first:
+            return _Tier.GANG
+        return _Tier.EXEMPT if is_exempt else _Tier.OTHER
+
+    def _is_starving(self, refusal: Refusal) -> bool:
+        cutoff_s = self._now_s - WAITS_UNTIL_STARVING * self._state.policy.reserve_after_s
+        return self._state.features.gangs_reserve_first and was_created_by(refusal.proxy, cutoff_s)
 
 
 def _get_age(refusal: Refusal) -> tuple[str, str]:
     return refusal.sort_key[1:]
+
+
+def _sum_requests(refusal: Refusal) -> Resources:
+    if refusal.group is None or not refusal.group.unplaced:
+        return add_pod_slot(refusal.pods.requests)
+    total: Counter[str] = Counter()
+    for pods, count in Counter(refusal.group.unplaced).items():
+        add_pod_requests(total, pods.requests, count)
+    return total

@@ -27,7 +27,6 @@ from mcs.decisions.constraints.hints import NODE_PROPERTIES
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
-from mcs.decisions.evaluation.preemption_shares import watch_preemption_share
 from mcs.decisions.evaluation.reserved import get_reservation_time_s
 from mcs.decisions.groups.gang_scheduling import pin_to_group_cluster
 from mcs.decisions.groups.group_lifecycle import GroupLifecycle
@@ -292,15 +291,20 @@ class PlacementCycle:
         if proxy.is_in_inferred_group:
             # The group depends on which clusters would be large enough if they were empty.
             refusal.hints.add(NODE_PROPERTIES)
-        may_preempt = self.placer.preemption.may_preempt(refusal.pods)
-        if may_preempt and not evaluator.preemption_shares.may_preempt_others(proxy.source):
-            refusal.spares_other_sources = True
-            refusal.hints.add(hint := watch_preemption_share(proxy.source))
-            # If the source has reached its share only during this cycle, the hint may not change.
-            refusal.is_fragile |= bool(evaluator.read_hint(hint))
+        if self.placer.preemption.may_preempt(refusal.pods):
+            self._watch_preemption_share(refusal)
         if self._defers and not refusal.is_silent:
             set_source_signal(evaluator, refusal)
         self._add_to_lot(refusal)
+
+    def _watch_preemption_share(self, refusal: Refusal) -> None:
+        source, shares = refusal.proxy.source, self.evaluator.preemption_shares
+        demand = shares.get_demand(refusal.pods, self.evaluator.reserved.placed_gangs)
+        if not shares.may_preempt_others(source, demand):
+            refusal.spares_other_sources = True
+            refusal.hints.add(hint := shares.watch(source, demand))
+            # If the source has reached its share only during this cycle, the hint may not change.
+            refusal.is_fragile |= bool(self.evaluator.read_hint(hint))
 
     def _add_to_lot(self, refusal: Refusal) -> None:
         # To save time, placements are not tracked while no class is parked. Record them before

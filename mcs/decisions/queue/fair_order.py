@@ -26,7 +26,7 @@ from mcs.projections.equivalence import QueueOrder
 from mcs.projections.state import State
 from mcs.projections.team_shares import get_weight, read_team_usage
 from mcs.projections.team_usage import Team, TeamUsage, add_amounts, list_teams
-from mcs.quantities import Resources, add
+from mcs.quantities import PODS, Resources, add
 
 _TIE_PERIOD_MS: Final = 60_000
 """The interval at which sources with equal shares change their order.
@@ -55,6 +55,9 @@ class _Account:
 
     def compute_share_with(self, amounts: Resources) -> int:
         return self._usage.compute_share(add(self._used, amounts)) // self._weight
+
+    def compute_average_pod_share(self) -> int:
+        return self._usage.compute_share(self._used) // max(1, self._used.get(PODS, 0))
 
     def rewind(self) -> None:
         self._ranks, self._shares = [], self._shares[-1:]
@@ -111,6 +114,10 @@ class FairQueue(PodQueue):
     def compute_weighted_share(self, team: Team, more: Resources) -> int:
         """Return a team's share divided by its weight, with `more` added to the team's usage."""
         return self._accounts[team].compute_share_with(more)
+
+    def compute_average_pod_share(self, team: Team) -> int:
+        """Return a team's share divided by the number of its pods, regardless of its weight."""
+        return self._accounts[team].compute_average_pod_share()
 
     def create_heap(self) -> RankHeap[Any]:
         """Return an empty heap that follows this order."""

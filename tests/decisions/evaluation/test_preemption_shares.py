@@ -1,16 +1,19 @@
 """With fair sharing, a high priority takes no more than its source's share from other sources."""
 
 import pytest
+from msgspec.structs import replace
 
 from mcs.events.constraints import Dependency
+from mcs.events.decisions import PodPlaced
 from mcs.events.observations import ObjectObserved
+from tests.log_builder import delegate
 from tests.support.shared_fleet import SharedFleet, build_nodes, count_by_source
 
 HIGH = {"priority": 100, "dependencies": (Dependency(kind="PriorityClass", name="high"),)}
 
 
-def build_fleet(**policy):
-    fleet = SharedFleet(*build_nodes(8, 1), reserve_after_s=0, **policy)
+def build_fleet(node_cores=1, **policy):
+    fleet = SharedFleet(*build_nodes(8 // node_cores, node_cores), reserve_after_s=0, **policy)
     for cluster in ("a", "pool"):
         fleet.capacity(cluster, ObjectObserved(kind="PriorityClass", name="high", value="100"))
     return fleet
@@ -55,3 +58,37 @@ def test_equal_shares_cause_no_preemptions_while_pods_end():
         assert preempt(fleet) == {}
         assert count_by_source(fleet.running) == {"a": 4, "b": 4}
         fleet.finish(fleet.running[0])
+
+
+@pytest.mark.parametrize(
+    ("demand", "victims"),
+    [
+        ({"count": 4, "is_gang": True}, {"b": 4}),
+        ({"count": 8, "is_gang": True}, {}),
+        ({"count": 2, "cores": 3}, {"b": 3}),
+        ({"cores": 8}, {}),
+    ],
+)
+def test_a_large_job_does_not_preempt_beyond_the_entitlement(demand, victims):
+    fleet = build_fleet(node_cores=8)
+    fleet.submit("b/x", 8)
+    fleet.settle()
+
+    fleet.submit("a/x", **demand, **HIGH)
+
+    assert preempt(fleet) == victims
+
+
+def test_a_source_at_its_share_does_not_take_the_node_that_a_displaced_booking_needs():
+    fleet = build_fleet()
+    fleet.submit("a/x", 6, **HIGH)
+    fleet.settle()
+    fleet.submit("b/x", 2)
+    first, second = (each for each in fleet.cycle() if isinstance(each, PodPlaced))
+    # kube-scheduler binds the first pod to the node that mcs has booked for the second pod.
+    bound = delegate(first.placement, node=second.node, requests=first.requests)
+    fleet.delegates("pool", "b", replace(bound, namespace="x"))
+
+    fleet.submit("a/x", **HIGH)
+
+    assert fleet.settle() == []

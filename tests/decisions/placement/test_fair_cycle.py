@@ -103,3 +103,57 @@ def test_reservations_do_not_displace_each_other_forever(seed):
         assert decide(world.state).is_complete, f"step {step}: {decided}"
         world.carry_out(events)
         world.change()
+
+
+@pytest.mark.parametrize("demand", [{"count": 3, "is_gang": True}, {"cores": 3}])
+def test_a_large_job_does_not_wait_for_the_old_backlog_of_another_namespace(demand):
+    # The cores cannot be divided evenly, so the source b is always slightly above its share.
+    fleet = SharedFleet(*build_nodes(6, 3), reserve_after_s=300, weights={"a": 3})
+    fleet.submit("a/x", 200)
+    fleet.submit("b/x", 200)
+    fleet.settle()
+    uids = fleet.submit("b/y", **demand)
+
+    assert uids[0] in turn_over(fleet, 60)
+
+
+@pytest.mark.parametrize("team", ["a/x", "b/y"])
+@pytest.mark.parametrize("demand", [{"count": 1}, {"count": 2, "is_gang": True}])
+def test_exemptions_for_endless_pods_do_not_add_up(team, demand):
+    fleet = SharedFleet(*build_nodes(6, 2), reserve_after_s=60)
+    endless = {uid for _ in range(12) for uid in fleet.submit(team, **demand)}
+    fleet.submit("b/x", 100)
+    fleet.settle()
+
+    for _ in range(50):
+        fleet.tick(60)
+        fleet.finish(*[each for each in fleet.running if each.uid not in endless][:1])
+        fleet.settle()
+
+    assert sum(each.uid in endless for each in fleet.running) <= 6 + 2 * demand["count"]
+
+
+@pytest.mark.parametrize("demand", [{"count": 2, "is_gang": True}, {"cores": 2}])
+def test_a_stream_of_gangs_does_not_starve_a_team_with_a_larger_share(demand):
+    fleet = SharedFleet(*build_nodes(3, 2), reserve_after_s=60)
+    fleet.submit("a/x", 2, cores=2)
+    fleet.settle()
+    for _ in range(30):
+        fleet.submit("b/x", 2, is_gang=True)
+    fleet.settle()
+    uids = fleet.submit("a/x", **demand)
+
+    assert uids[0] in turn_over(fleet, 40, source="b")
+
+
+def test_among_equal_shares_a_gang_reserves_before_an_older_pod():
+    fleet = SharedFleet(*build_nodes(2, 4), reserve_after_s=60)
+    fleet.submit("c/x", 8)
+    fleet.settle()
+    fleet.submit("a/x", cores=4)
+    gang = fleet.submit("a/y", 2, cores=4, is_gang=True)
+
+    fleet.tick(70)
+    fleet.settle()
+
+    assert list(fleet.state.node_reservations) == gang[:1]
