@@ -60,6 +60,8 @@ class SchemaFeatures(NamedTuple):
         displaced_bookings: A source at its share leaves room for pods that lost their booked nodes.
         single_exemptions: A source gets no exemption while the job of its last one holds capacity.
         share_tolerance: A large job may reserve nodes while its team is ahead by at most one pod.
+        overridden_reservations: A reservation ends if other pods of its source use its nodes while
+            a team with a smaller share waits.
         gangs_reserve_first: Under fair sharing, gangs reserve before all but starving pods.
     """
 
@@ -103,6 +105,7 @@ class SchemaFeatures(NamedTuple):
     displaced_bookings: Annotated[bool, 17]
     single_exemptions: Annotated[bool, 17]
     share_tolerance: Annotated[bool, 17]
+    overridden_reservations: Annotated[bool, 17]
     gangs_reserve_first: Annotated[bool, 17]
 
 

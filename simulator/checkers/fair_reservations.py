@@ -61,6 +61,23 @@ class FairReservationChecker(ReservationChecker):
                 kept = (node for node in held.nodes if node in earlier.nodes)
                 yield from ((version, node) for node in kept if node.cluster == event.target)
 
+    def _list_later_exempt(
+        self,
+        event: PodPlaced,
+        placed: Sequence[PodPlaced],
+        held: NodesReserved,
+        before: dict[str, NodesReserved],
+    ) -> list[PodPlaced]:
+        # The fair order can reach a pod that overrides a reservation after a pod that honors it.
+        # The log shows the order of two placements only if they have the same source and target.
+        holder, index = self._get_pod(held.uid), placed.index(event)
+        return [
+            each
+            for number, each in enumerate(placed if self.is_fair else ())
+            if (number > index or each.source != event.source)
+            and not self._get_pod(each.uid).must_honor(holder, before)
+        ]
+
     def _get_pod(self, uid: str) -> ReportedPod:
         source, seen = self._proxies[uid]
         return ReportedPod(source, 0, seen)

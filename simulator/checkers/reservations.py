@@ -133,7 +133,8 @@ class ReservationChecker:
             for held, node in self._list_nodes_reserved_against(event, placed, before):
                 versions = before[held.uid], self.held[held.uid]
                 if not any(self._lifetimes.may_backfill(event.uid, each) for each in versions):
-                    problems += self._check_placement(event, held, node, now_s)
+                    later = self._list_later_exempt(event, placed, held, before)
+                    problems += self._check_placement(event, held, node, now_s, later)
         for problem in problems:
             self._violations.add("I13", f"cycle {cycle} {problem}")
 
@@ -208,13 +209,33 @@ class ReservationChecker:
                     # Either version of a changed reservation may have been in force.
                     yield max(held, earlier, key=lambda each: each.start_by_s), node
 
+    def _list_later_exempt(
+        self,
+        event: PodPlaced,
+        placed: Sequence[PodPlaced],
+        held: NodesReserved,
+        before: dict[str, NodesReserved],
+    ) -> list[PodPlaced]:
+        """Return the cycle's placements that may follow `event`, and need not honor `held`."""
+        # In the order by age, all such pods come first.
+        del event, placed, held, before
+        return []
+
     def _check_placement(
-        self, event: PodPlaced, held: NodesReserved, node: ReservedNode, now_s: int
+        self,
+        event: PodPlaced,
+        held: NodesReserved,
+        node: ReservedNode,
+        now_s: int,
+        later: Sequence[PodPlaced],
     ) -> Iterator[str]:
         deadline_s = self._proxies[event.uid][1].deadline_s
         if deadline_s and now_s + deadline_s <= held.start_by_s:
             return
-        used = self._reference.used((node.cluster, node.name))
+        used = Counter(self._reference.used((node.cluster, node.name)))
+        for each in later:
+            if (each.target, each.node) == (node.cluster, node.name):
+                used.subtract({**each.requests, PODS: 1})
         requests = {name: amount for name, amount in event.requests.items() if amount > 0}
         is_booked_there = event.node == node.name
         delayed = [

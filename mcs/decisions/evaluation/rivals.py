@@ -29,10 +29,16 @@ class Rivals:
 
     The search ignores waiting gangs, because they may be unable to start at all. A gang gets its
     share by reserving nodes.
-    `placed` holds the UIDs of the pods that the cycle has placed.
+
+    Args:
+        evaluator: The evaluator of the cycle.
+        placed: The UIDs of the pods that the cycle has placed.
+        ignored: The UID of a pod whose reservation does not count.
     """
 
-    def __init__(self, evaluator: Evaluator, placed: Collection[str] = ()) -> None:
+    def __init__(
+        self, evaluator: Evaluator, placed: Collection[str] = (), *, ignored: str = ""
+    ) -> None:
         self._placed = placed
         self._evaluator = evaluator
         self._queue = evaluator.state.backlog.queue
@@ -41,8 +47,9 @@ class Rivals:
         self._ranked: dict[str, list[Team]] = {}
         self._first_classes: dict[Team, list[EquivalenceClass]] = {}
         self._shortages: dict[EquivalenceClass, dict[str, set[str]]] = {}
-        for held in evaluator.reserved.held.values():
-            self.count_reservation(held.event)
+        for uid, held in evaluator.reserved.held.items():
+            if uid != ignored:
+                self.count_reservation(held.event)
 
     def count_reservation(self, event: NodesReserved) -> None:
         """Count a new reservation toward the shares of its teams."""

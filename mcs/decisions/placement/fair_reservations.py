@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from enum import IntEnum, auto
 from functools import cached_property
 from typing import Final, cast
@@ -21,6 +21,7 @@ from typing import Final, cast
 import msgspec
 
 from mcs.decisions.capacity.drained import add_pod_slot
+from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.capacity.placed_pods import add_pod_requests
 from mcs.decisions.capacity.scale_up import was_created_by
 from mcs.decisions.evaluation.evaluator import Evaluator
@@ -30,6 +31,7 @@ from mcs.decisions.parking.lot import ParkingLot
 from mcs.decisions.parking.refusal import Refusal
 from mcs.decisions.queue.fair_order import FairQueue
 from mcs.decisions.queue.order import Rank
+from mcs.decisions.reservations.node_plan import sum_requests
 from mcs.decisions.reservations.planner import ReservationPlanner
 from mcs.events.decisions import NodesReleased, NodesReserved
 from mcs.projections.team_shares import read_team_usage
@@ -39,7 +41,7 @@ from mcs.quantities import Resources
 WAITS_PER_EXEMPTION: Final = 4
 """An exempt pod's age and the time between two exemptions, as a multiple of `reserve_after_s`."""
 
-WAITS_UNTIL_STARVING: Final = 24
+WAITS_UNTIL_STARVING: Final = 96
 """The age at which an exempt pod reserves even before gangs, as a multiple of `reserve_after_s`."""
 
 _MAX_OLDEST: Final = 32
@@ -71,10 +73,12 @@ class FairReservations:
         self._exempted: dict[str, str] = {}
 
     def decide(
-        self, review: Callable[[Refusal], None], placed: Collection[str]
+        self, review: Callable[[Refusal], None], placed: Mapping[str, NodeChoice]
     ) -> list[NodesReserved | NodesReleased]:
         """Return the cycle's changes of reservations. `review` passes one pod to the planner."""
         if self._planner.is_active:
+            if self._state.features.overridden_reservations:
+                self._release_overridden(placed)
             self._review_due(review, placed)
         return [
             msgspec.structs.replace(each, is_exempt=True)
@@ -102,6 +106,25 @@ class FairReservations:
         placement = state.ledger.get_live_placement(uid)
         is_running = placement is not None and placement.id in state.inventory.placed
         return is_running or uid in state.node_reservations
+
+    def _release_overridden(self, placed: Mapping[str, NodeChoice]) -> None:
+        """End the reservations through which other pods of the holder's source got ahead.
+
+        Pods with a higher priority, and older pods of the holder's namespace, may use the reserved
+        nodes. A large gang could otherwise keep the whole fleet free for those pods.
+        """
+        proxies, order = self._state.backlog.proxies, self._evaluator.queue
+        sources = {proxies[uid].source for uid in placed}
+        held = (e for e in self._evaluator.reserved.held.values() if e.holder.source in sources)
+        for rank, holder, event in sorted(held):
+            nodes = {(node.cluster, node.name) for node in event.nodes}
+            users = (proxies[uid] for uid, choice in placed.items() if choice in nodes)
+            own = (each for each in users if each.source == holder.source)
+            if all(order.is_behind_reservation(each.queue_sort_key, rank) for each in own):
+                continue
+            size = self._usage.compute_share(sum_requests(event.nodes))
+            if Rivals(self._evaluator, placed, ignored=holder.uid).find(holder, size=size):
+                self._planner.review(holder, None)
 
     def _review_due(self, review: Callable[[Refusal], None], placed: Collection[str]) -> None:
         planner, held = self._planner, self._evaluator.reserved.held
@@ -139,13 +162,13 @@ class FairReservations:
         is_old = was_created_by(proxy, self._now_s - self._state.policy.reserve_after_s)
         if rivals.find(proxy, size=self._compute_size(refusal) if is_old else 0):
             return False
-        return is_old or rivals.is_overtaken_by_larger_team(proxy, _sum_requests(refusal))
+        return is_old or rivals.is_overtaken_by_larger_team(proxy, _compute_demand(refusal))
 
     def _compute_size(self, refusal: Refusal) -> int:
         """Return the dominant share of a pod or gang, or 0 if the log's schema ignores sizes."""
         if not self._state.features.share_tolerance:
             return 0
-        return self._usage.compute_share(_sum_requests(refusal))
+        return self._usage.compute_share(_compute_demand(refusal))
 
     @cached_property
     def _usage(self) -> TeamUsage:
@@ -207,7 +230,7 @@ def _get_age(refusal: Refusal) -> tuple[str, str]:
     return refusal.sort_key[1:]
 
 
-def _sum_requests(refusal: Refusal) -> Resources:
+def _compute_demand(refusal: Refusal) -> Resources:
     if refusal.group is None or not refusal.group.unplaced:
         return add_pod_slot(refusal.pods.requests)
     total: Counter[str] = Counter()

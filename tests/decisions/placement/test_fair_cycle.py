@@ -138,12 +138,12 @@ def test_a_stream_of_gangs_does_not_starve_a_team_with_a_larger_share(demand):
     fleet = SharedFleet(*build_nodes(3, 2), reserve_after_s=60)
     fleet.submit("a/x", 2, cores=2)
     fleet.settle()
-    for _ in range(30):
+    for _ in range(70):
         fleet.submit("b/x", 2, is_gang=True)
     fleet.settle()
     uids = fleet.submit("a/x", **demand)
 
-    assert uids[0] in turn_over(fleet, 40, source="b")
+    assert uids[0] in turn_over(fleet, 110, source="b")
 
 
 def test_among_equal_shares_a_gang_reserves_before_an_older_pod():
@@ -157,3 +157,22 @@ def test_among_equal_shares_a_gang_reserves_before_an_older_pod():
     fleet.settle()
 
     assert list(fleet.state.node_reservations) == gang[:1]
+
+
+@pytest.mark.parametrize(("team", "priority"), [("a/x", 0), ("a/x", 10), ("a/y", 10)])
+def test_a_gang_does_not_reserve_the_fleet_for_the_other_pods_of_its_source(team, priority):
+    fleet = SharedFleet(*build_nodes(4, 4), reserve_after_s=600)
+    if not priority:
+        fleet.submit(team, 100)
+    fleet.submit("b/x", 100)
+    fleet.settle()
+    gang = fleet.submit("a/x", 4, cores=4, is_gang=True)
+    fleet.tick(700)
+    fleet.settle()
+    assert gang[0] in fleet.state.node_reservations
+    if priority:
+        fleet.submit(team, 100, priority=priority)
+
+    shares = [count_by_source(fleet.running)["a"] for _ in turn_over(fleet, 30)]
+
+    assert max(shares) <= 10
