@@ -1,13 +1,16 @@
 """Measure how long jobs of each size wait in a simulated fleet of GPU nodes.
 
-    python -m bench.fleets [--short] [--data FOLDER] [--only WORD]
+    python -m bench.fleets [--short] [--data FOLDER] [--only WORD] [--samples 3]
 
-Each trace runs four times, with a default kube-scheduler in every target:
+Each trace runs in four setups, with a default kube-scheduler in every target:
 
 - "spread" uses `most-replicas` without reservations.
 - "by age" uses packing and reservations, without fair sharing.
 - "default" also uses fair sharing, like a new installation.
 - "one cluster" is "by age" with all nodes in a single cluster. It is the baseline of the others.
+
+A trace has few gangs, so their mean wait depends on chance. The results therefore combine
+`--samples` runs of each public trace. All runs but the first leave out a random 2% of the jobs.
 
 `--data` names the folder with the public traces (see `bench.gpu_traces`). Without it, only the
 generated trace runs. The results do not depend on the machine.
@@ -17,6 +20,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from random import Random
 from typing import Final, NamedTuple
 
 import msgspec
@@ -38,6 +42,7 @@ from mcs.planning.estimate.workload_simulation import simulate_workload
 from mcs.planning.workload import WorkloadPod
 
 _SECONDS_PER_HOUR: Final = 3600
+_OMITTED_FRACTION: Final = 0.02
 _SPREAD: Final = Policy(score="most-replicas")
 _FAIR: Final = msgspec.structs.replace(DEFAULT_POLICY, fair_sharing=True)
 
@@ -86,19 +91,37 @@ def measure_waits_h(
     return waits
 
 
+def measure_samples_h(
+    samples: list[list[TraceJob]], nodes: int, clusters: int, policy: Policy
+) -> dict[str, list[float]]:
+    """Return the combined results of `measure_waits_h` for several samples of a trace."""
+    combined: dict[str, list[float]] = {}
+    for jobs in samples:
+        for size, waits in measure_waits_h(jobs, nodes, clusters, policy).items():
+            combined.setdefault(size, []).extend(waits)
+    return combined
+
+
+def draw_samples(jobs: list[TraceJob], count: int) -> list[list[TraceJob]]:
+    """Return the whole trace, followed by `count - 1` copies that each lack a few jobs."""
+    draws = map(Random, range(1, count))
+    return [jobs, *([job for job in jobs if each.random() >= _OMITTED_FRACTION] for each in draws)]
+
+
 def _name_size(pod: WorkloadPod) -> str:
     if pod.group:
         return "gangs"
     return "whole nodes" if pod.shape.requests[GPU] == GPUS_PER_NODE else "small pods"
 
 
-def report_fleet(report: Report, fleet: Fleet) -> None:
+def report_fleet(report: Report, fleet: Fleet, sample_count: int = 1) -> None:
     """Report the mean and the longest wait for each job size and policy."""
     jobs = fleet.read_jobs()
     print_progress(f"{fleet.name}: {len(jobs):,} jobs on {fleet.nodes} nodes")
-    baseline = measure_waits_h(jobs, fleet.nodes, 1, DEFAULT_POLICY)
+    samples = draw_samples(jobs, sample_count)
+    baseline = measure_samples_h(samples, fleet.nodes, 1, DEFAULT_POLICY)
     for label, policy in (("spread", _SPREAD), ("by age", DEFAULT_POLICY), ("default", _FAIR)):
-        waits = measure_waits_h(jobs, fleet.nodes, fleet.clusters, policy)
+        waits = measure_samples_h(samples, fleet.nodes, fleet.clusters, policy)
         for size in sorted(waits):
             case, own, best = f"{fleet.name}, {label}: {size}", waits[size], baseline[size]
             report.add(f"{case}, mean", sum(own) / len(own), "h", sum(best) / len(best))
@@ -107,11 +130,12 @@ def report_fleet(report: Report, fleet: Fleet) -> None:
 
 def main() -> None:
     """Measure all fleets."""
-    options = parse_arguments(__doc__, data="", only="")
+    options = parse_arguments(__doc__, data="", only="", samples=3)
     report = Report("fleets")
     for fleet in list_fleets(Path(options.data) if options.data else None, short=options.short):
         if fleet.name.startswith(options.only):
-            report_fleet(report, fleet)
+            is_single = options.short or fleet.name == "stream"
+            report_fleet(report, fleet, 1 if is_single else options.samples)
     report.show()
 
 
