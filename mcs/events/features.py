@@ -62,7 +62,8 @@ class SchemaFeatures(NamedTuple):
         share_tolerance: A large job may reserve nodes while its team is ahead by at most one pod.
         overridden_reservations: A reservation ends if other pods of its source use its nodes while
             a team with a smaller share waits.
-        gangs_reserve_first: Under fair sharing, gangs reserve before all but starving pods.
+        gangs_reserve_first: Under fair sharing, gangs reserve before all but starving pods, and
+            the older single pods of their namespace honor that reservation.
     """
 
     delayed_delegates: Annotated[bool, 2]

@@ -2,6 +2,7 @@
 
 Shares do not matter. Every pod must honor a reservation, except for higher-priority pods of the
 holder's source, earlier pods of the holder's namespace, and the holders of earlier reservations.
+While several namespaces wait, earlier single pods must honor the reservation of a gang too.
 
 A pod may reserve nodes early, but only if a smaller job of another namespace is waiting.
 """
@@ -19,6 +20,7 @@ class FairReservationChecker(ReservationChecker):
     """A reservation checker that applies the rule of fair sharing while `is_fair` is true."""
 
     is_fair = False
+    gangs_first = False
 
     def _check_reservation(
         self, event: NodesReserved, before: NodesReserved | None, now_s: int
@@ -55,7 +57,10 @@ class FairReservationChecker(ReservationChecker):
             if event.source == event.target and self._reference.is_guest(held.source, event.target):
                 continue
             holder = self._get_pod(held.uid)
-            if all(self._get_pod(uid).must_honor(holder, before) for uid in members):
+            if all(
+                self._get_pod(uid).must_honor(holder, before, gangs_first=self.gangs_first)
+                for uid in members
+            ):
                 # Either version of a changed reservation may have been in force.
                 version = max(held, earlier, key=lambda each: each.start_by_s)
                 kept = (node for node in held.nodes if node in earlier.nodes)
@@ -75,7 +80,7 @@ class FairReservationChecker(ReservationChecker):
             each
             for number, each in enumerate(placed if self.is_fair else ())
             if (number > index or each.source != event.source)
-            and not self._get_pod(each.uid).must_honor(holder, before)
+            and not self._get_pod(each.uid).must_honor(holder, before, gangs_first=self.gangs_first)
         ]
 
     def _get_pod(self, uid: str) -> ReportedPod:

@@ -42,12 +42,16 @@ class ReportedPod(NamedTuple):
         """The pod's required topology rules."""
         return [rule for rule in self.seen.constraints.topology if not rule.weight]
 
-    def must_honor(self, holder: ReportedPod, held: Mapping[str, NodesReserved]) -> bool:
+    def must_honor(
+        self, holder: ReportedPod, held: Mapping[str, NodesReserved], *, gangs_first: bool
+    ) -> bool:
         """Return whether fair sharing keeps this pod off the nodes that `holder` has in `held`."""
         own, other = held.get(self.seen.uid), held[holder.seen.uid]
         if own and (own.position, self.position) <= (other.position, holder.position):
             return False
-        if self.namespace == holder.namespace:
+        is_gang = holder.seen.group is not None and holder.seen.group.size > 1
+        gives_way = gangs_first and is_gang and self.seen.group is None
+        if self.namespace == holder.namespace and not gives_way:
             return self.position > holder.position
         return self.source != holder.source or self.seen.priority <= holder.seen.priority
 
@@ -66,7 +70,10 @@ class ReferenceFleet:
         reservations: The reservations from before the current cycle, and those that it decides.
         shared_targets: The targets whose nodes and pods count toward the shares of teams.
         now_s: The Unix time of the current cycle.
+        gangs_first: Whether single pods honor the reservation of a later gang in their namespace.
     """
+
+    gangs_first = False
 
     def __init__(
         self,
@@ -325,7 +332,7 @@ class ReferenceFleet:
             *(
                 held
                 for uid, held in self._held.items()
-                if pod.must_honor(self.pods[uid], self._held)
+                if pod.must_honor(self.pods[uid], self._held, gangs_first=self.gangs_first)
             ),
             *(held for held in ahead if self.pods[held.uid].namespace == pod.namespace),
         ]

@@ -82,7 +82,10 @@ class ReplayChecker(Listener):
         if frame.index == 0:
             self._begin_cycle(state, frame)
             self.reservations.is_fair = state.policy.fair_sharing
+            is_shared = len(state.backlog.queue.namespaces) > 1
+            self.reservations.gangs_first = is_shared and state.features.gangs_reserve_first
             if self.fleet is not None:
+                self.fleet.gangs_first = self.reservations.gangs_first
                 self.fleet.read_membership(state)
         if frame.index < len(self._expected) and self._expected[frame.index] != (subject, data):
             self._report_difference(frame, subject, data)

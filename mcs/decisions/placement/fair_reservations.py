@@ -110,8 +110,8 @@ class FairReservations:
     def _release_overridden(self, placed: Mapping[str, NodeChoice]) -> None:
         """End the reservations through which other pods of the holder's source got ahead.
 
-        Pods with a higher priority, and older pods of the holder's namespace, may use the reserved
-        nodes. A large gang could otherwise keep the whole fleet free for those pods.
+        Some of those pods may use the reserved nodes, for example because of a higher priority. A
+        large gang could otherwise keep the whole fleet free for those pods.
         """
         proxies, order = self._state.backlog.proxies, self._evaluator.queue
         sources = {proxies[uid].source for uid in placed}

@@ -190,7 +190,10 @@ class FairQueue(PodQueue):
         proxy, other = self._proxies[sort_key[2]], self._proxies.get(uid)
         if other is None or proxy.source != other.source or not other.is_awaiting_placement:
             return False
-        if proxy.namespace == other.namespace:
+        # A gang's nodes would never drain if the older backlog of its namespace could use them.
+        is_gang = other.group is not None and other.group.size > 1
+        gives_way = is_gang and proxy.group is None and self.state.features.gangs_reserve_first
+        if proxy.namespace == other.namespace and not gives_way:
             return sort_key <= other.queue_sort_key
         return proxy.priority > other.priority
 

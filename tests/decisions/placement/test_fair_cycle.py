@@ -159,20 +159,27 @@ def test_among_equal_shares_a_gang_reserves_before_an_older_pod():
     assert list(fleet.state.node_reservations) == gang[:1]
 
 
-@pytest.mark.parametrize(("team", "priority"), [("a/x", 0), ("a/x", 10), ("a/y", 10)])
-def test_a_gang_does_not_reserve_the_fleet_for_the_other_pods_of_its_source(team, priority):
+@pytest.mark.parametrize("team", ["a/x", "a/y"])
+def test_a_gang_does_not_reserve_the_fleet_for_the_other_pods_of_its_source(team):
     fleet = SharedFleet(*build_nodes(4, 4), reserve_after_s=600)
-    if not priority:
-        fleet.submit(team, 100)
     fleet.submit("b/x", 100)
     fleet.settle()
     gang = fleet.submit("a/x", 4, cores=4, is_gang=True)
     fleet.tick(700)
     fleet.settle()
     assert gang[0] in fleet.state.node_reservations
-    if priority:
-        fleet.submit(team, 100, priority=priority)
+    fleet.submit(team, 100, priority=10)
 
     shares = [count_by_source(fleet.running)["a"] for _ in turn_over(fleet, 30)]
 
     assert max(shares) <= 10
+
+
+def test_the_older_backlog_of_a_namespace_does_not_use_the_nodes_of_its_gang():
+    fleet = SharedFleet(*build_nodes(4, 4), reserve_after_s=300)
+    fleet.submit("a/x", 100)
+    fleet.submit("b/x", 100)
+    fleet.settle()
+    gang = fleet.submit("a/x", 2, cores=4, is_gang=True)
+
+    assert gang[0] in turn_over(fleet, 30)
