@@ -111,17 +111,13 @@ async def test_only_a_higher_priority_overtakes_held_pods(priority, state):
 async def test_a_gate_stays_until_the_api_server_enforces_the_hold_that_replaces_it(fields):
     async with run_full_source() as world:
         await submit(world, "x", 1)
-        submitting = asyncio.create_task(submit(world, "y", 1, **fields))
-        overlap_s = 0
+        await world.create(**fields)
+        await world.wait_for(lambda pod: find_hold(pod, KEYS))
 
-        while not submitting.done():
-            await asyncio.sleep(0.25)
-            pod = await world.source.get(PODS, "p0", namespace="y")
-            if find_hold(pod, KEYS) and get_pod_state(pod, KEYS) is GATED:
-                overlap_s += 0.25
-
-        assert get_pod_state(pod, KEYS) is HELD
-        assert overlap_s >= SETTLE_S
+        await asyncio.sleep(SETTLE_S / 2)
+        assert await count_states(world, "default") == {PodState.ORDINARY: 1, GATED: 1}
+        await asyncio.sleep(SETTLE_S)
+        assert await count_states(world, "default") == {PodState.ORDINARY: 1, HELD: 1}
 
 
 async def test_holds_end_when_no_scheduler_is_active():
