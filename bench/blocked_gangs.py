@@ -37,6 +37,7 @@ class BlockedFleet(NamedTuple):
         job_h: The mean run time of the small jobs.
         resubmit_h: The interval at which the user replaces the gang, or 0.
         days: The length of the measurement, which begins with the first gang.
+        team: The team of the first gang. The small jobs belong to team 0.
     """
 
     kind: Literal["permanent", "bare", "unmanaged"] = "bare"
@@ -47,6 +48,7 @@ class BlockedFleet(NamedTuple):
     gangs: int = 1
     resubmit_h: int = 0
     days: int = 14
+    team: int = 0
 
 
 class SmallJobResult(NamedTuple):
@@ -66,6 +68,7 @@ CASES: Final = {
     "resubmitted, unmanaged pod": BlockedFleet("unmanaged", resubmit_h=6),
     "13 bare pods": BlockedFleet(clusters=2, services=13, job_h=8),
     "13 Deployments": BlockedFleet("permanent", clusters=2, services=13, job_h=8),
+    "another team": BlockedFleet(clusters=2, services=13, job_h=8, resubmit_h=6, team=1),
 }
 
 
@@ -84,7 +87,9 @@ def _create_jobs(fleet: BlockedFleet, end_s: int) -> list[TraceJob]:
         jobs.append(job._replace(is_permanent=fleet.kind == "permanent"))
     for time_s in range(_DAY_S, end_s, fleet.resubmit_h * _HOUR_S or end_s):
         jobs += [
-            create_job(f"gang-{time_s}-{n}", time_s + n * _HOUR_S, _HOUR_S, gang_gpus, n)
+            create_job(
+                f"gang-{time_s}-{n}", time_s + n * _HOUR_S, _HOUR_S, gang_gpus, fleet.team + n
+            )
             for n in range(fleet.gangs)
         ]
     return sorted(jobs, key=lambda job: job.arrival_s)
