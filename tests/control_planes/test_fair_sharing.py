@@ -41,7 +41,7 @@ async def submit(plane, namespace, count, **fields):
 
 
 async def list_running(plane, namespace):
-    pods = await pods_of(plane, namespace)
+    pods = [e for e in await pods_of(plane, namespace) if "deletionTimestamp" not in e["metadata"]]
     return [each["metadata"]["name"] for each in pods if each["status"]["phase"] == "Running"]
 
 
@@ -70,7 +70,9 @@ async def test_two_namespaces_divide_their_own_cluster_by_weight(federation):
     # The agent updates the namespace's hold list once per second.
     await asyncio.sleep(3)
 
-    await owner.kubectl("delete", "pod", "-n", "x", *await list_running(owner, "x"))
+    # The Job controller can keep its finalizer on deleted pods for its whole back-off, which is
+    # ten minutes after this many failures (kubernetes/kubernetes#139428).
+    await owner.kubectl("delete", "pod", "--wait=false", "-n", "x", *await list_running(owner, "x"))
 
     assert await federation.wait("a full cluster", count_if_full) == [2, 6]
     assert await list_running(guest, "x") == []
