@@ -22,7 +22,7 @@ from mcs.projections.groups import GroupMembers
 from mcs.projections.state import State
 from mcs.projections.team_shares import get_weight, read_team_usage
 from mcs.projections.team_usage import WHOLE, Team, TeamUsage
-from mcs.quantities import Resources, add
+from mcs.quantities import Resources
 
 JobRequests = tuple[tuple[str, int], ...]
 """The summed requests of a pod or gang, in a hashable form."""
@@ -39,6 +39,7 @@ class PreemptionShares:
         self.placed = defaultdict[str, list[Resources]](list)
         self._state = state
         self._used: dict[str, Counter[str]] = {}
+        self._headroom: dict[str, Resources | None] = {}
         self._group_demands: dict[GroupMembers, JobRequests] = {}
 
     def may_preempt_others(self, source: str, demand: JobRequests = ()) -> bool:
@@ -46,14 +47,27 @@ class PreemptionShares:
         policy = self._state.policy
         if not policy.fair_sharing:
             return True
+        if source in self.placed or source not in self._headroom:
+            self._headroom[source] = self._compute_headroom(source)
+        if (headroom := self._headroom[source]) is None:
+            return False
+        return all(amount <= headroom.get(name, amount) for name, amount in demand)
+
+    def _compute_headroom(self, source: str) -> Resources | None:
+        """Return the most that a source may gain by preemption, or None if it may not preempt."""
         if source not in self._used:
             self._used[source] = Counter(self._usage.used.get((source, ""), {}))
         for requests in self.placed.pop(source, ()):
             add_pod_requests(self._used[source], requests)
-        used, weight = self._used[source], get_weight(policy, (source, ""))
+        used, weight = self._used[source], get_weight(self._state.policy, (source, ""))
         if self._usage.compute_share(used) // weight >= self._limit:
-            return False
-        return self._usage.compute_share(add(used, dict(demand))) // weight <= self._entitlement
+            return None
+        # Shares are rounded down, so this is the smallest share that exceeds the entitlement.
+        excessive_share = (self._entitlement + 1) * weight
+        return {
+            name: (excessive_share * total - 1) // WHOLE - used[name]
+            for name, total in self._usage.capacity.items()
+        }
 
     def get_demand(self, pods: EquivalenceClass, started: Collection[GroupMembers]) -> JobRequests:
         """Return the requests of a class's next pod, or of all pods that start together with it.

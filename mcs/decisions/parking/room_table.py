@@ -159,6 +159,8 @@ class RoomTable:
         is_possible = np.ones(len(slots), np.bool_)
         for index, amounts in self._list_requests(columns):
             is_possible &= amounts[slots] <= largest[index]
+        if not is_possible.any():
+            return counts
         numbers = np.where(is_possible, self._profile_numbers[slots], -1)
         clusters = list(set(columns.place[rows].tolist()))
         without_victims = {
