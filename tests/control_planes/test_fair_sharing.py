@@ -70,8 +70,8 @@ async def test_two_namespaces_divide_their_own_cluster_by_weight(federation):
     # The agent updates the namespace's hold list once per second.
     await asyncio.sleep(3)
 
-    # The Job controller can keep its finalizer on deleted pods for its whole back-off, which is
-    # ten minutes after this many failures (kubernetes/kubernetes#139428).
+    # Do not wait for the deletion. After eight pods fail, the Job backs off for ten minutes, and
+    # its finalizer can stay on those pods until then (kubernetes/kubernetes#139428).
     await owner.kubectl("delete", "pod", "--wait=false", "-n", "x", *await list_running(owner, "x"))
 
     assert await federation.wait("a full cluster", count_if_full) == [2, 6]

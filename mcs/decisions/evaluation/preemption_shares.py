@@ -54,7 +54,10 @@ class PreemptionShares:
         return all(amount <= headroom.get(name, amount) for name, amount in demand)
 
     def _compute_headroom(self, source: str) -> Resources | None:
-        """Return the most that a source may gain by preemption, or None if it may not preempt."""
+        """Return how much more of each resource a source can use within its entitlement.
+
+        Return None if the source's current share already forbids preempting other sources.
+        """
         if source not in self._used:
             self._used[source] = Counter(self._usage.used.get((source, ""), {}))
         for requests in self.placed.pop(source, ()):
@@ -62,7 +65,8 @@ class PreemptionShares:
         used, weight = self._used[source], get_weight(self._state.policy, (source, ""))
         if self._usage.compute_share(used) // weight >= self._limit:
             return None
-        # Shares are rounded down, so this is the smallest share that exceeds the entitlement.
+        # `compute_share` rounds down. To get the same result, take the smallest share above the
+        # entitlement, and allow the largest amount of each resource that stays below that share.
         excessive_share = (self._entitlement + 1) * weight
         return {
             name: (excessive_share * total - 1) // WHOLE - used[name]
