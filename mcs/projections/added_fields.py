@@ -15,10 +15,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cache
-from typing import Any, TypeVar, get_args
+from typing import Any, TypeVar, cast, get_args
 
 import msgspec
-from msgspec.structs import FieldInfo, fields, force_setattr
+from msgspec.structs import FieldInfo, fields
 
 from mcs.events.event import Event, EventPart
 
@@ -61,7 +61,7 @@ def mark_field_hashed_by_digest(name: str, digest_name: str) -> Callable[[type[S
 def omit_new_fields_at_default(value: Any) -> Any:
     """Prepare a value for hashing by omitting newly added fields that have their default.
 
-    The argument is not changed. The result is only fit for encoding.
+    The argument is not changed. The result is only fit for encoding with sorted keys.
     """
     if isinstance(value, msgspec.Struct):
         omit = build_field_omitter(type(value))
@@ -83,27 +83,38 @@ def build_field_omitter(cls: type) -> Callable[[Any], Any] | None:
     if not _contains_added_fields(cls, set()):
         return None
     assert issubclass(cls, msgspec.Struct)
-    defaults = [(field.name, _get_default(field)) for field in _list_added_fields(cls)]
-    nested = [field.name for field in fields(cls) if _contains_added_fields(field.type, set())]
-    large_name, digest_name = _hashed_by_digest.get(cls, ("", ""))
-    assign = force_setattr if cls.__struct_config__.frozen else setattr
-    unset = msgspec.UNSET
+    # The encoder sorts the keys of each struct, which is fastest if they are already in order.
+    ordered = sorted(fields(cls), key=lambda field: field.encode_name)
+    hashed_type = msgspec.defstruct(
+        cls.__name__,
+        [field.name for field in ordered],
+        rename={field.name: field.encode_name for field in ordered},
+        tag=cls.__struct_config__.tag,
+        tag_field=cls.__struct_config__.tag_field,
+        gc=False,
+    )
+    names = {f"default_{field.name}": _get_default(field) for field in _list_added_fields(cls)}
+    names |= {"Hashed": hashed_type, "UNSET": msgspec.UNSET, "omit": omit_new_fields_at_default}
+    # One cycle can hash 100,000 pods, and a loop over their fields would dominate it. So generate
+    # the function, as `dataclasses` does. Its source contains only the names of the fields.
+    arguments = ", ".join(_write_expression(cls, field) for field in ordered)
+    omit = eval(f"lambda struct: Hashed({arguments})", names)  # noqa: S307
+    return cast("Callable[[Any], Any]", omit)
 
-    def omit(struct: Any) -> Any:
-        hashed = struct.__copy__()
-        for name in nested:
-            if value := getattr(struct, name):
-                assign(hashed, name, omit_new_fields_at_default(value))
-        # Compare with the defaults by equality. The `omit_defaults` option of msgspec compares by
+
+def _write_expression(cls: type[msgspec.Struct], field: FieldInfo) -> str:
+    """Return the Python expression for a field's hashed value, which is `UNSET` to omit it."""
+    value = expression = f"struct.{field.name}"
+    if _contains_added_fields(field.type, set()):
+        expression = f"{value} and omit({value})"
+    if any(each.name == field.name for each in _list_added_fields(cls)):
+        # Compare with the default by equality. The `omit_defaults` option of msgspec compares by
         # identity, so two equal values could be encoded differently and get different digests.
-        for name, default in defaults:
-            if getattr(struct, name) == default:
-                assign(hashed, name, unset)
-            elif name == digest_name:
-                assign(hashed, large_name, unset)
-        return hashed
-
-    return omit
+        expression = f"UNSET if {value} == default_{field.name} else {expression}"
+    large_name, digest_name = _hashed_by_digest.get(cls, ("", ""))
+    if field.name == large_name:
+        expression = f"UNSET if struct.{digest_name} else {expression}"
+    return expression
 
 
 def _contains_added_fields(annotation: Any, visited: set[type]) -> bool:
@@ -117,6 +128,7 @@ def _contains_added_fields(annotation: Any, visited: set[type]) -> bool:
     )
 
 
+@cache
 def _list_added_fields(cls: type[msgspec.Struct]) -> list[FieldInfo]:
     if cls.__struct_config__.array_like:
         raise TypeError(

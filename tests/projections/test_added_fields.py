@@ -114,6 +114,17 @@ def test_the_digest_input_omits_a_field_only_if_it_was_added_later_and_has_its_d
     assert msgspec.json.encode(outer) == before
 
 
+def test_the_digest_input_keeps_the_tag_and_the_stored_names_of_a_struct():
+    class Renamed(msgspec.Struct, tag="r", tag_field="kind", rename="camel"):
+        first_name: str
+        max_count: int | None = None
+        min_count: int | None = None
+
+    hashed = omit_new_fields_at_default(Renamed("a", min_count=0))
+
+    assert msgspec.to_builtins(hashed) == {"kind": "r", "firstName": "a", "minCount": 0}
+
+
 def test_an_array_like_struct_cannot_be_hashed():
     class Row(msgspec.Struct, array_like=True):
         count: int = 0
