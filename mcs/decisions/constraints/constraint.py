@@ -63,15 +63,18 @@ class Hint(NamedTuple):
     """A part of the state whose change can make a refused pod fit.
 
     This corresponds to a queueing hint of kube-scheduler. Each cycle calls
-    `read(fleet, *arguments)`, and tries the parked pods again if the result has changed.
+    `read(fleet, *arguments)`, and tries the parked pods again if the result has changed. With
+    `is_condition`, it tries them again only if the result is true, whatever it was before.
 
-    A hint with a `scope` is read only after a change in that namespace, or to the claim with that
-    `<namespace>/<name>`. Thousands of such hints therefore do not slow down a cycle.
+    A hint with a `scope` is read only after a change in that namespace, to the claim with that
+    `<namespace>/<name>`, or to the replicas with that selector. Thousands of such hints therefore
+    do not slow down a cycle.
     """
 
     read: Callable[..., object]
     arguments: tuple[Hashable, ...] = ()
     scope: str = ""
+    is_condition: bool = False
 
 
 EVERY_CYCLE: Final = Hint(lambda _: object())

@@ -103,7 +103,8 @@ class TopologyConstraint(Constraint):
 
     def list_booking_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
         """Return hints that track the workload's replicas, since a placement can lower the skew."""
-        return [Hint(_count_changes, (rule.selector,)) for rule in pods.constraints.topology]
+        selectors = (rule.selector for rule in pods.constraints.topology)
+        return [Hint(_count_changes, (each,), scope=each) for each in selectors]
 
     def list_stages(self, pods: EquivalenceClass) -> Iterator[EquivalenceClass]:
         """Yield variants of an equivalence class that satisfy its rules, from best to worst."""

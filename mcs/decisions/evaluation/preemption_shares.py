@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Collection
 from functools import cached_property
-from typing import cast
+from typing import Final, cast
 
 from mcs.decisions.capacity.drained import add_pod_slot
 from mcs.decisions.capacity.placed_pods import add_pod_requests
@@ -99,9 +99,8 @@ class PreemptionShares:
     def watch(self, source: str, demand: JobRequests) -> Hint:
         """Return a hint that becomes true before a refused job may preempt other sources."""
         # Every cycle reads all hints, so all jobs share one hint unless their size is the obstacle.
-        return Hint(
-            _may_preempt_others, (source, demand if self.may_preempt_others(source) else ())
-        )
+        watched = demand if self.may_preempt_others(source) else ()
+        return Hint(_may_preempt_others, (source, watched), is_condition=True)
 
     @cached_property
     def _usage(self) -> TeamUsage:
@@ -134,7 +133,10 @@ def _create_shares(fleet: FleetView) -> PreemptionShares:
     return PreemptionShares(fleet.state)
 
 
+_SHARES_AT_START: Final = Hint(_create_shares)
+
+
 def _may_preempt_others(fleet: FleetView, source: str, demand: JobRequests) -> bool:
     # `read_hint` caches its results, so all hints use one account from the start of the cycle.
-    shares = cast("PreemptionShares", fleet.read_hint(Hint(_create_shares, ())))
+    shares = cast("PreemptionShares", fleet.read_hint(_SHARES_AT_START))
     return shares.may_preempt_others(source, demand)

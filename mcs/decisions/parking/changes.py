@@ -203,7 +203,8 @@ class ChangeTracker:
             if before := lot.hint_values.get(scope):
                 lot.hint_values[scope] = {hint: evaluator.read_hint(hint) for hint in before}
                 for hint, value in lot.hint_values[scope].items():
-                    if value != before[hint]:
+                    is_due = value if hint.is_condition else value != before[hint]
+                    if is_due:
                         self.wake(lot.by_hint[hint])
 
     def _follow_real_nodes(self, evaluator: Evaluator) -> None:
@@ -234,8 +235,9 @@ class ChangeTracker:
 
 
 def _list_scope_logs(state: State) -> tuple[ChangeLog[str], ...]:
-    """Return the logs of the namespaces and claims that have changed (see `Hint`)."""
-    return state.objects.changes.recent, state.backlog.claim_users.changes.recent
+    """Return the logs of the namespaces, claims and selectors that have changed (see `Hint`)."""
+    tables = state.objects, state.backlog.claim_users, state.backlog.replicas
+    return tuple(each.changes.recent for each in tables)
 
 
 def _list_changed_rows(columns: CapacityColumns, seen: int) -> list[int]:

@@ -302,9 +302,7 @@ class PlacementCycle:
         demand = shares.get_demand(refusal.pods, self.evaluator.reserved.placed_gangs)
         if not shares.may_preempt_others(source, demand):
             refusal.spares_other_sources = True
-            refusal.hints.add(hint := shares.watch(source, demand))
-            # If the source has reached its share only during this cycle, the hint may not change.
-            refusal.is_fragile |= bool(self.evaluator.read_hint(hint))
+            refusal.hints.add(shares.watch(source, demand))
 
     def _add_to_lot(self, refusal: Refusal) -> None:
         # To save time, placements are not tracked while no class is parked. Record them before

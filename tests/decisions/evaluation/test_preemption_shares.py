@@ -3,7 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from mcs.events.constraints import Dependency
+from mcs.decisions.placement.placer import Placer
+from mcs.events.constraints import Dependency, Taint
 from mcs.events.decisions import PodPlaced
 from mcs.events.observations import ObjectObserved
 from tests.log_builder import delegate
@@ -92,3 +93,33 @@ def test_a_source_at_its_share_does_not_take_the_node_that_a_displaced_booking_n
     fleet.submit("a/x", **HIGH)
 
     assert fleet.settle() == []
+
+
+def reach_share_in_one_cycle():
+    """Return a fleet whose last cycle brought `a` to its share, and then refused a pod of `a`."""
+    fleet = build_fleet()
+    fleet.submit("b/x", 8)
+    fleet.settle()
+    fleet.submit("a/x", 5, **HIGH)
+    assert len([each for each in fleet.cycle() if isinstance(each, PodPlaced)]) == 4
+    return fleet
+
+
+def test_a_pod_is_not_retried_while_its_source_stays_at_its_share(monkeypatch):
+    fleet, tried, try_pod = reach_share_in_one_cycle(), [], Placer.try_pod
+    monkeypatch.setattr(Placer, "try_pod", lambda *args: tried.append(args) or try_pod(*args))
+
+    fleet.cycle()
+
+    assert tried == []
+
+
+def test_a_pod_preempts_if_its_source_is_below_its_share_again_in_the_next_cycle():
+    fleet = reach_share_in_one_cycle()
+    # The pod cannot use the new node, which only lowers the shares.
+    [node] = build_nodes(1, 8)
+    fleet.capacity("pool", replace(node, name="new", taints=(Taint(key="x", effect="NoSchedule"),)))
+
+    [placed] = (each for each in fleet.cycle() if isinstance(each, PodPlaced))
+
+    assert placed.victims

@@ -1,22 +1,19 @@
-"""A cycle reads only the claims and namespaces that have changed, however many pods wait."""
+"""A cycle reads only the claims, namespaces and replicas that have changed."""
 
 import pytest
 
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.parking.changes import ChangeTracker
+from mcs.events.constraints import Constraints, TopologyRule
 from mcs.events.volumes import ClaimState
 from mcs.projections import changes
 from tests.decisions.volume_world import VolumeWorld
+from tests.support.shared_fleet import SharedFleet, build_nodes
 from tests.support.volume_reports import claim, guest
 
 
-def count_hints_after_one_change(pods):
-    world, read = VolumeWorld(0, 0), []
-    for number in range(pods):
-        world.capacity("c1", claim(f"data-{number}"))
-        world.mount(f"pod-{number}", f"data-{number}")
-    world.settle()
-    follow_hints = ChangeTracker._follow_hints
+def count_hints_until_settled(world):
+    read, follow_hints = [], ChangeTracker._follow_hints
 
     def record(tracker, evaluator):
         evaluator.read_hint = lambda hint: read.append(hint) or Evaluator.read_hint(evaluator, hint)
@@ -25,9 +22,31 @@ def count_hints_after_one_change(pods):
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(ChangeTracker, "_follow_hints", record)
-        world.store_in("c2", "data-0")
         world.settle()
     return len(set(read))
+
+
+def count_hints_after_one_change(pods):
+    world = VolumeWorld(0, 0)
+    for number in range(pods):
+        world.capacity("c1", claim(f"data-{number}"))
+        world.mount(f"pod-{number}", f"data-{number}")
+    world.settle()
+    world.store_in("c2", "data-0")
+    return count_hints_until_settled(world)
+
+
+def count_hints_of_spread_workloads(workloads):
+    fleet = SharedFleet(*build_nodes(1, 1))
+    for number in range(workloads):
+        rule = TopologyRule(kind="spread", key="zone", selector=f"app-{number}")
+        fleet.submit("a/x", cores=2, constraints=Constraints(topology=(rule,)))
+    fleet.settle()
+    return count_hints_until_settled(fleet)
+
+
+def test_the_work_of_an_idle_cycle_does_not_grow_with_the_waiting_spread_workloads():
+    assert count_hints_of_spread_workloads(30) == count_hints_of_spread_workloads(3) > 0
 
 
 def test_the_work_for_one_changed_claim_does_not_grow_with_the_backlog():
