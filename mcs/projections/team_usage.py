@@ -63,8 +63,8 @@ class TeamUsage:
         """Return the *dominant share*: the largest fraction of a resource that `used` takes."""
         share, capacity = 0, self.capacity
         for name, amount in used.items():
-            if name in capacity:
-                share = max(share, amount * WHOLE // capacity[name])
+            if name in capacity and (fraction := amount * WHOLE // capacity[name]) > share:
+                share = fraction
         return share
 
     def _update_nodes(self, inventory: Inventory, keys: Iterable[tuple[str, str]]) -> None:

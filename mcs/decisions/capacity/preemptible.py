@@ -59,6 +59,7 @@ class PreemptibleUsage:
         sources: The source of the preemptible elected pods on each node, as its index in
             `source_numbers`. The value is 0 if there are none, and -1 for several sources.
         has_victims: For each cluster, whether it has any preemptible pod.
+        has_overflowed: Whether a sum in `amounts` has ever exceeded int64 and become negative.
         free: The array `CapacityColumns.free` for which `amounts` was built. If that array is
             replaced, this object is outdated.
         seen: The number of entries of `CapacityColumns.reported` that the arrays include.
@@ -71,6 +72,7 @@ class PreemptibleUsage:
         self.sources = np.zeros(len(columns.nodes), np.int64)
         self.source_numbers: dict[str, int] = {}
         self.has_victims = np.zeros(len(priorities), np.bool_)
+        self.has_overflowed = False
         self.free = columns.free
         self.seen = -1
 
@@ -178,6 +180,7 @@ class RunningPods:
             np.minimum.at(usage.lowest, rows, priorities)
             np.maximum.at(usage.highest, rows, priorities)
             self._add_requests(usage, rows, indexes, [requests for _, requests in kinds])
+            usage.has_overflowed |= bool((usage.amounts[:, changed] < 0).any())
         for number in set(columns.place[changed].tolist()):
             usage.has_victims[number] = usage.amounts[0, columns.rows[number]].any()
 

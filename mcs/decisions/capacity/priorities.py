@@ -62,12 +62,12 @@ class PriorityTable:
     ) -> tuple[int, ...]:
         """Return the priority with which pods preempt in each cluster, or () if they never do."""
         name = get_priority_class_name(pods.needs)
-        # A PriorityClass that never preempts in the source must not preempt in any other cluster.
-        in_source = self.resolve(state, pods.source, name)
-        if in_source is not None and not in_source.preempts:
-            return ()
         key = pods.source, name
         if key not in self._by_source:
+            # A PriorityClass that never preempts in the source must not preempt elsewhere either.
+            in_source = self.resolve(state, pods.source, name)
+            if in_source is not None and not in_source.preempts:
+                return ()
             if len(self._by_source) >= _MAX_CACHED_NAMES:
                 self._by_source.clear()
             of_class = self._list_for_class(state, clusters, name)
@@ -114,7 +114,10 @@ def get_priorities_version(state: State) -> object:
 
 def get_priority_class_name(needs: Iterable[Dependency]) -> str:
     """Return the PriorityClass among the objects that a pod needs, or "" if it names none."""
-    return next((each.name for each in needs if each.kind == PRIORITY_CLASS), "")
+    for each in needs:
+        if each.kind == PRIORITY_CLASS:
+            return each.name
+    return ""
 
 
 def clamp_priority(priority: int) -> int:

@@ -44,6 +44,8 @@ class SourceLimits(Constraint):
         # The unused part of the limits in each cluster, by source and resource. The value -1
         # stands for no limit.
         self._headroom: dict[str, dict[str, Column]] = {}
+        # The results of `count_allowed` by source, kept until the source's headroom changes.
+        self._allowed = defaultdict[str, dict[EquivalenceClass, Column]](dict)
 
     def applies_to(self, pods: EquivalenceClass) -> bool:
         """Return whether any target limits the source of the pods."""
@@ -51,10 +53,14 @@ class SourceLimits(Constraint):
 
     def count_allowed(self, pods: EquivalenceClass) -> Column:
         """Return how many more of these pods the limits allow in each cluster."""
+        source = pods.key.source
+        if (known := self._allowed[source].get(pods)) is not None:
+            return known
         counts = np.full(len(self.fleet.clusters), MAX_REPLICAS)
-        for name, left in self._get_headroom(pods.key.source).items():
+        for name, left in self._get_headroom(source).items():
             if (amount := 1 if name == PODS else pods.requests.get(name, 0)) > 0:
                 np.minimum(counts, left // amount, out=counts, where=left >= 0)
+        self._allowed[source][pods] = counts
         return counts
 
     def list_hints(self, pods: EquivalenceClass) -> Iterable[Hint]:
@@ -153,6 +159,7 @@ class SourceLimits(Constraint):
 
     def _update_headroom(self, source: str, limits: dict[str, Resources]) -> None:
         numbers, headroom = self.fleet.scores.columns.numbers, self._headroom[source]
+        self._allowed.pop(source, None)
         for target, amounts in limits.items():
             used = self.get_used(source, target)
             for name, limit in amounts.items():

@@ -11,10 +11,10 @@ kube-scheduler, mcs then selects the exact victims on only some of those nodes.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import chain
-from operator import itemgetter, lt
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -101,9 +101,17 @@ class PreemptionPlanner:
         """Return how many such pods fit in each allowed cluster after preemption."""
         totals = np.zeros(len(self._columns.clusters), np.int64)
         for variant, flags in self._evaluator.list_variants(shape):
-            rows = self._select_feasible(variant, flags)
-            np.add.at(totals, self._columns.place[rows], self._count_on_nodes(variant, rows))
+            if len(rows := self._select_feasible(variant, flags)):
+                np.add.at(totals, self._columns.place[rows], self._count_on_nodes(variant, rows))
         return totals
+
+    def can_fit(self, pods: EquivalenceClass) -> bool:
+        """Return whether one of these pods fits anywhere by preemption, without seeking victims."""
+        is_open, variants = (
+            self._evaluator.get_open_flags(pods),
+            self._evaluator.list_variants(pods),
+        )
+        return any(len(self._select_feasible(each, flags & is_open)) for each, flags in variants)
 
     def count_replicas(self, shape: EquivalenceClass, cluster: str) -> int:
         """Return the number of such pods that fit if all lower-priority pods are preempted."""
@@ -148,9 +156,9 @@ class PreemptionPlanner:
 
     def _find_option(self, pods: EquivalenceClass, clusters: PassFlags) -> PreemptionOption | None:
         nodes = [
-            (self._estimate_best_option(variant, row), variant, row)
+            (estimate, variant, row)
             for variant, flags in self._evaluator.list_variants(pods)
-            for row in self._list_best_rows(variant, flags & clusters)
+            for row, estimate in self._estimate_best_options(variant, flags & clusters)
         ]
         best: PreemptionOption | None = None
         for estimate, variant, row in sorted(nodes, key=itemgetter(0)):
@@ -163,24 +171,32 @@ class PreemptionPlanner:
                 best = min(filter(None, (best, option)), default=None)
         return best
 
-    def _estimate_best_option(self, pods: EquivalenceClass, row: int) -> PreemptionOption:
-        """Return an option that is at least as good as the node's real option."""
-        columns, required = self._columns, add_pod_slot(pods.requests)
-        node = columns.nodes[row]
-        assert node is not None, "a row without a node is never eligible"
-        choice, lowest = NodeChoice(node.cluster, node.name), int(self._get_usage(pods).lowest[row])
-        free = columns.free[columns.get_resource_indexes(required), row].tolist()
-        needs_victim = min(free) >= 0 and any(map(lt, free, required.values()))
-        if needs_victim and lowest > _NO_VICTIM_PRIORITY:
-            return PreemptionOption(lowest, 1, choice, ())
-        return PreemptionOption(NO_PREEMPTION, 0, choice, ())
+    def _estimate_best_options(
+        self, pods: EquivalenceClass, clusters: PassFlags
+    ) -> Iterator[tuple[int, PreemptionOption]]:
+        """Yield the row of each promising node, with an option at least as good as its real one."""
+        if not (rows := self._list_best_rows(pods, clusters)):
+            return
+        indexes, required = self._get_required(pods)
+        free = self._columns.free[indexes, rows]
+        lacks_room = np.asarray((free >= 0).all(0) & (free < required).any(0)).tolist()
+        priorities = self._get_usage(pods).lowest[rows].tolist()
+        for row, needs_victim, lowest in zip(rows, lacks_room, priorities, strict=True):
+            node = self._columns.nodes[row]
+            assert node is not None, "a row without a node is never eligible"
+            choice = NodeChoice(node.cluster, node.name)
+            if needs_victim and lowest > _NO_VICTIM_PRIORITY:
+                yield row, PreemptionOption(lowest, 1, choice, ())
+            else:
+                yield row, PreemptionOption(NO_PREEMPTION, 0, choice, ())
 
     def _list_best_rows(self, pods: EquivalenceClass, clusters: PassFlags) -> list[int]:
         """Return the rows of the nodes on which preemption is likely to cost the least."""
         key = pods, clusters.tobytes()
         rows = self._shortlists.get(key, np.zeros(0, np.intp))
-        rows = rows[self._evaluator.reserved.is_unreserved[rows]]
-        rows = self._spare_other_sources(pods, rows[self._count_on_nodes(pods, rows) > 0])
+        if len(rows):
+            rows = rows[self._evaluator.reserved.is_unreserved[rows]]
+            rows = self._spare_other_sources(pods, rows[self._count_on_nodes(pods, rows) > 0])
         if not len(rows):
             rows = self._select_feasible(pods, clusters)
             self._evaluator.work += self._node_count // _ROWS_PER_UNIT_OF_WORK
@@ -220,11 +236,12 @@ class PreemptionPlanner:
         A node that is reserved for a pod ahead in the queue does not qualify.
         """
         columns, evaluator = self._columns, self._evaluator
-        if not evaluator.running.list_preempting_priorities(pods.key):
+        if not (priorities := evaluator.running.list_preempting_priorities(pods.key)):
             return np.zeros(0, np.intp)
-        usage, eligible = self._get_usage(pods), evaluator.get_shape(pods).eligible
+        usage = evaluator.running.get_preemptible(priorities)
+        eligible = evaluator.get_shape(pods).eligible
         clusters = clusters & usage.has_victims
-        numbers = np.flatnonzero(clusters).tolist()
+        numbers = clusters.nonzero()[0].tolist()
         if not numbers:
             return np.zeros(0, np.intp)
         eligible.update(numbers)
@@ -235,8 +252,10 @@ class PreemptionPlanner:
             columns.get_resource_indexes(required), required.values(), strict=True
         ):
             fits &= columns.free[index, span] + usage.amounts[index, span] >= amount
-        rows: Rows = span.start + np.flatnonzero(fits)
-        if len(rows) and evaluator.features.size_limits:
+        rows: Rows = span.start + fits.nonzero()[0]
+        if not len(rows):
+            return rows
+        if evaluator.features.size_limits and usage.has_overflowed:
             # Skip nodes where the sum of the victims' requests has overflowed int64. A booking on
             # such a node could overflow too, and make the node appear to have free capacity.
             rows = rows[(usage.amounts[self._get_required(pods)[0], rows] >= 0).all(0)]

@@ -105,7 +105,7 @@ class Rivals:
         pods = self._queue.get_equivalence_class(proxy.uid)
         assert pods is not None, "the caller must check that the pod is waiting"
         for other in others:
-            clusters = self._evaluator.list_allowed_clusters(pods)
+            clusters = self._evaluator.filter.evaluate(pods).names
             for resource, lacking in self._find_shortages(other).items():
                 if not lacking.isdisjoint(clusters):
                     yield other, resource

@@ -47,12 +47,11 @@ class OwnersPass:
 
         Such pods skip this pass, so that the expensive search for their victims runs only once.
         """
-        evaluator = self._evaluator
         if not preemption.may_preempt(pods):
             return False
         if self._count_local_room(pods) >= (len(pods.orders) if pods.key.group else 1):
             return False
-        return bool(preemption.count_at_most(pods)[evaluator.get_open_flags(pods)].any())
+        return preemption.can_fit(pods)
 
     def choose_local_node(self, pods: EquivalenceClass, proxy: Proxy) -> NodeChoice | None:
         """Choose a free node of its source for a pod whose best cluster is another one.
@@ -87,7 +86,9 @@ class OwnersPass:
 
     def _count_local_room(self, pods: EquivalenceClass) -> int:
         number = self._evaluator.scores.columns.numbers.get(pods.key.source)
-        return 0 if number is None else int(self._evaluator.count_placeable(pods)[number])
+        if number is None or not (fitting := self._evaluator.count_fitting(pods)[number]):
+            return 0
+        return int(min(fitting, self._evaluator.count_allowed(pods)[number]))
 
     def _is_room_scarce(self, pods: EquivalenceClass) -> bool:
         return bool(sum(self._evaluator.count_placeable(pods).tolist()) < self._backlog.queue.count)

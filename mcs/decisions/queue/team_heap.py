@@ -64,8 +64,17 @@ class TeamHeap(Generic[T]):
     def pop(self) -> tuple[Rank, T] | None:
         """Remove and return the first item with its rank, or return None if there are no items."""
         if (first := self.peek()) is not None:
-            self._heaps[self._bounds[0][1]].pop()
+            self.drop_peeked()
         return first
+
+    def drop_peeked(self) -> None:
+        """Remove the item that `peek` has just returned."""
+        heap = self._heaps[self._bounds[0][1]]
+        # `pop` would compute the ranks of an inner team heap a second time.
+        if isinstance(heap, TeamHeap):
+            heap.drop_peeked()
+        else:
+            heap.pop()
 
     def _sort(self, team: str) -> RankHeap[T]:
         if (heap := self._heaps.get(team)) is None:
