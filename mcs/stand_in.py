@@ -37,6 +37,9 @@ CONNECT_TIMEOUT_S: Final = 5.0
 SILENCE_S: Final = 20.0
 FIRST_RETRY_S: Final = 0.1
 MAX_RETRY_S: Final = 2.0
+# After the end of a subscription, the stand-in tries this long to reach another replica of the
+# relay before it reports a problem. The Service can still lead to the stopped replica for a moment.
+FAILOVER_S: Final = 3.0
 # After SIGTERM, the stand-in exits when it has had no connection for this long. Clients keep
 # arriving until the agent has started a replacement and the Services have its address.
 IDLE_EXIT_S: Final = 10.0
@@ -69,6 +72,8 @@ class StandInServer:
         self._connections = set[asyncio.Task[None]]()
         self._last_closed_s = 0.0
         self._logged = ""
+        # Whether the current subscription has delivered the ports.
+        self._was_instructed = False
 
     async def run(self, stopping: asyncio.Event) -> None:
         """Forward connections until `stopping` is set and the clients have left."""
@@ -91,20 +96,28 @@ class StandInServer:
 
     async def _follow_relay(self) -> None:
         """Stay subscribed to the relay. The ports stay open while the relay is unreachable."""
-        retry_s = FIRST_RETRY_S
+        loop = asyncio.get_running_loop()
+        retry_s, failover_until_s = FIRST_RETRY_S, 0.0
         while True:
-            before = self._logged
+            self._was_instructed, cause = False, ""
             try:
                 await self._subscribe()
             except (OSError, ValueError) as error:
                 cause = type(error).__name__
-                self._report(
-                    f"the stand-in cannot connect to {self._relay[0]} ({cause}). Check that the "
-                    f"Deployment mcs-relay runs in this cluster, and that NetworkPolicies let the "
-                    f"stand-in reach DNS and port {self._relay[1]} of the relay"
-                )
-            retry_s = FIRST_RETRY_S if before != self._logged else min(2 * retry_s, MAX_RETRY_S)
+            if self._was_instructed:
+                retry_s, failover_until_s = FIRST_RETRY_S, loop.time() + FAILOVER_S
+            elif loop.time() >= failover_until_s:
+                retry_s = min(2 * retry_s, MAX_RETRY_S)
+                if cause:
+                    self._report_unreachable_relay(cause)
             await asyncio.sleep(retry_s)
+
+    def _report_unreachable_relay(self, cause: str) -> None:
+        self._report(
+            f"the stand-in cannot connect to {self._relay[0]} ({cause}). Check that the "
+            f"Deployment mcs-relay runs in this cluster, and that NetworkPolicies let the "
+            f"stand-in reach DNS and port {self._relay[1]} of the relay"
+        )
 
     async def _subscribe(self) -> None:
         """Apply the relay's instructions until the relay ends the subscription."""
@@ -117,6 +130,7 @@ class StandInServer:
             while line := await asyncio.wait_for(reader.readline(), SILENCE_S):
                 instruction = json.loads(line)
                 ports = instruction.get("ports")
+                self._was_instructed |= ports is not None
                 problem = "" if ports is None else self._open_ports(ports)
                 self._report(problem or instruction.get("problem", ""))
 

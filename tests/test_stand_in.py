@@ -140,7 +140,8 @@ async def test_ports_and_readiness_follow_the_relay_without_breaking_connections
         assert await reader.read(1) == b"a"
 
 
-async def test_the_stand_in_is_not_ready_without_a_relay_and_subscribes_again(capsys):
+async def test_the_stand_in_is_not_ready_without_a_relay_and_subscribes_again(capsys, monkeypatch):
+    monkeypatch.setattr(stand_in, "FAILOVER_S", 0.2)
     async with run_stand_in() as relay:
         relay.server.close()
         reset(relay.subscription)
@@ -150,6 +151,16 @@ async def test_the_stand_in_is_not_ready_without_a_relay_and_subscribes_again(ca
         relay.server = await asyncio.start_server(relay.accept, HOST, relay.port)
         relay.subscription = None
         await relay.instruct(relay.ports)
+
+
+async def test_the_stand_in_stays_ready_if_another_replica_takes_over_its_subscription(capsys):
+    async with run_stand_in() as relay:
+        reset(relay.subscription)
+        relay.subscription = None
+
+        await relay.instruct(relay.ports)
+
+        assert "unreachable" not in capsys.readouterr().out
 
 
 async def test_a_stopping_stand_in_accepts_connections_and_waits_for_their_end(monkeypatch):
