@@ -7,9 +7,7 @@ and accepts only the delegates of the source to which the alias belongs.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
-from collections import defaultdict
 from functools import partial
 from typing import Final
 
@@ -30,11 +28,6 @@ from mcs.relay.service_requests import (
 from mcs.runtime.informers.informer import Informer
 from mcs.tunnel.splice import splice
 
-# A container can open a connection before its kubelet has reported the address of the pod. A client
-# with an unknown address therefore waits this long.
-ADDRESS_WAIT_S: Final = 10.0
-# The maximum number of waiting connections from one unknown address.
-MAX_WAITING_PER_ADDRESS: Final = 128
 LISTEN_RETRY_S: Final = 1.0
 
 _logger = logging.getLogger(__name__)
@@ -56,7 +49,6 @@ class AliasListeners:
         # The aliases that use each port of the relay, by name.
         self._routes: dict[int, dict[str, AliasService]] = {}
         self._changed = asyncio.Event()
-        self._waiting: defaultdict[str, int] = defaultdict(int)
         context.prerequisites.append(self._aliases.synced)
 
     async def run(self) -> None:
@@ -129,31 +121,12 @@ class AliasListeners:
             ServiceRefused: The address belongs to another client, or to more than one pod.
         """
         pods = self._context.pods
-        self._waiting[address] += 1
-        wait_s = ADDRESS_WAIT_S if self._waiting[address] <= MAX_WAITING_PER_ADDRESS else 0
-        try:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(wait_s):
-                    while not self._is_decided(address, source):
-                        await pods.wait_for_change()
-        finally:
-            self._waiting[address] -= 1
-            if not self._waiting[address]:
-                del self._waiting[address]
-        holders = list(pods.list_at(address))
-        if len(holders) == 1 and holders[0].source == source:
-            return holders[0]
+        if await pods.check_client(address, lambda found: [e.source for e in found] == [source]):
+            [delegate] = pods.list_at(address)
+            return delegate
         raise ServiceRefused(
             "unknown client",
             f"only pods from cluster {source} may connect, and they need an IP address of their "
             "own. Check that the pod does not use hostNetwork, and that the network does not "
             "change the source address of connections to Services",
         )
-
-    def _is_decided(self, address: str, source: str) -> bool:
-        """Return whether waiting longer would not change who has an address.
-
-        The address of a terminating pod may already belong to a new pod.
-        """
-        holders = list(self._context.pods.list_at(address))
-        return len(holders) == 1 and (holders[0].source == source or holders[0].deadline_s is None)

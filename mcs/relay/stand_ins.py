@@ -11,19 +11,22 @@ import asyncio
 import contextlib
 import ipaddress
 import logging
+from collections.abc import Collection
 from typing import Final
 
 import msgspec
 
 from mcs.deployment.workloads import build_app_labels
 from mcs.errors import Refused, Unavailable
-from mcs.kubernetes.kinds import PODS, Metadata, Pod
+from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.names import RELAY_APP, STAND_IN_PORT, format_stand_in_namespace
+from mcs.networking.network_policies import IngressClient
 from mcs.networking.stand_ins import StandIn, StandInRoute, list_pod_addresses
 from mcs.ports import DuplexConnection
 from mcs.relay.context import RelayContext
 from mcs.relay.delegate_ports import CONNECT_TOPIC, MAX_TESTED_PORTS, PodCheck, PodPortRequest
+from mcs.relay.pods import PodIdentity
 from mcs.relay.reachability_checks import CheckedPod, ReachabilityChecker
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.runtime.informers.informer import Informer
@@ -179,13 +182,19 @@ class StandInListener:
         if any(greeting.client in addresses for addresses in relays):
             # A relay connects on behalf of a remote pod, and has applied the policies to that pod.
             return True
-        proxy = Pod(metadata=Metadata(namespace=route.namespace, labels=route.labels))
-        names = [name for name, number in route.named_ports.items() if number == greeting.port]
-        clients = self._context.pods.list_at(greeting.client)
-        primary = next(iter(clients)).addresses[0] if len(clients) == 1 else ""
-        return await self._policies.is_allowed(
-            greeting.client, proxy, greeting.port, *names, primary_address=primary
-        )
+        address, port, describe = greeting.client, greeting.port, self._policies.describe_pod
+        server = describe("", route.namespace, route.labels)
+        names = [name for name, number in route.named_ports.items() if number == port]
+
+        def is_permitted(pods: Collection[PodIdentity]) -> bool:
+            # If several pods report the address, any of them could be the client.
+            clients = [describe(address, each.namespace, each.labels) for each in pods]
+            return all(
+                self._policies.permits("Ingress", server, client, port, names)
+                for client in clients or [IngressClient(address)]
+            )
+
+        return await self._context.pods.check_client(address, is_permitted)
 
 
 async def _read_greeting(connection: DuplexConnection) -> tuple[_Greeting, bytes]:
@@ -203,8 +212,8 @@ async def _read_greeting(connection: DuplexConnection) -> tuple[_Greeting, bytes
     with contextlib.suppress(ValueError, msgspec.DecodeError):
         if newline and len(line) <= MAX_GREETING_BYTES:
             greeting = msgspec.json.decode(line, type=_Greeting)
-            # The client's address becomes part of a field selector. The zone of an IPv6 address,
-            # which follows a percent sign, could contain any text.
+            # The client's address becomes part of log lines. The zone of an IPv6 address, which
+            # follows a percent sign, could contain any text.
             if not greeting.port or "%" not in str(ipaddress.ip_address(greeting.client)):
                 return greeting, rest
     raise Refused("its first line is not the greeting of a stand-in")

@@ -79,20 +79,17 @@ class NetworkPolicyAuthorizer:
         """Return the specs of the NetworkPolicies in a namespace."""
         return self._policies.objects.get(namespace, {}).values()
 
-    async def is_allowed(
-        self, address: str, proxy: Pod, port: int, *names: str, primary_address: str = ""
-    ) -> bool:
+    async def is_allowed(self, address: str, proxy: Pod, port: int, *names: str) -> bool:
         """Return whether NetworkPolicies let the client at `address` connect to a proxy's port.
 
         `names` are the names of that container port, which a policy may use instead of the number.
-        For a dual-stack client, pass its `status.podIP` as `primary_address`, because the API
-        server can look up a pod only by that address.
+        This method looks up the client in the API server, because the gateway has no cache of pods.
         """
         pod = self.describe_pod("", proxy.metadata.namespace, proxy.metadata.labels or {})
         if not select_isolating_policies(self.get_policies(pod.namespace), pod.labels):
             return True
-        client = await self._get_client(primary_address or address)
-        return self.permits("Ingress", pod, client._replace(address=address), port, names)
+        client = await self._get_client(address)
+        return self.permits("Ingress", pod, client, port, names)
 
     def permits(
         self,

@@ -134,3 +134,41 @@ async def test_only_the_connections_of_a_real_relay_count_as_already_checked():
         assert await path.request(client=RELAY) == b"HELLO"
         with pytest.raises(Unavailable):
             await path.request(client=CLIENT)
+
+
+async def test_an_allowed_client_can_connect_before_its_kubelet_has_reported_its_address():
+    async with run_path() as path:
+        await path.source.allow_only(FROM_CLIENTS)
+        request = asyncio.create_task(path.request())
+        await asyncio.sleep(2)
+
+        await path.source.add_pod("client", CLIENT, {"app": "client"})
+
+        assert await request == b"HELLO"
+
+
+@pytest.mark.parametrize("change", ["has ended", "still reports the address", "has lost its label"])
+async def test_an_address_loses_its_permission_as_soon_as_its_pod_changes(change):
+    async with run_path() as path:
+        await path.source.allow_only(FROM_CLIENTS)
+        await path.source.add_pod("client", CLIENT, {"app": "client"})
+        assert await path.request() == b"HELLO"
+
+        if change == "has lost its label":
+            patch = {"metadata": {"labels": {"app": "other"}}}
+            await path.source.api.patch(PODS, "client", patch, namespace="default")
+            await asyncio.sleep(0.1)
+        else:
+            phase = "Succeeded" if change == "has ended" else "Running"
+            await path.source.set_address("client", CLIENT, phase=phase)
+            await path.source.add_pod("other", CLIENT, {"app": "other"})
+
+        with pytest.raises(Unavailable):
+            await path.request()
+
+
+async def test_an_allowed_client_outside_the_cluster_does_not_wait_for_a_pod_with_its_address():
+    async with run_path() as path:
+        await path.source.allow_only({"from": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]})
+
+        assert await asyncio.wait_for(path.request(client="192.0.2.1"), 1) == b"HELLO"
