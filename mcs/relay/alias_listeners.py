@@ -16,6 +16,7 @@ import msgspec
 from mcs.errors import BadSettings, Refused, Unavailable
 from mcs.kubernetes.kinds import SERVICES
 from mcs.networking.alias_services import AliasService, parse_alias_service
+from mcs.networking.open_services import API_SERVER
 from mcs.ports import DuplexConnection
 from mcs.relay.context import RelayContext
 from mcs.relay.pods import PodIdentity
@@ -98,17 +99,25 @@ class AliasListeners:
             delegate = await self._identify(address, alias.source)
             client = f"pod {delegate}"
             request = ServiceConnectRequest(proxy=delegate.proxy, service=alias.original, port=port)
-            tunnel = await self._open_tunnel(alias.source, request)
+            tunnel = await self._open_tunnel(delegate, request)
         except ServiceRefused as refusal:
             report_refusal(client, f"{alias.original}:{port} of cluster {alias.source}", refusal)
             connection.abort()
             return
         await splice(connection, tunnel)
 
-    async def _open_tunnel(self, source: str, request: ServiceConnectRequest) -> DuplexConnection:
+    async def _open_tunnel(
+        self, client: PodIdentity, request: ServiceConnectRequest
+    ) -> DuplexConnection:
         payload = msgspec.msgpack.encode(request)
+        tenant = f"namespace {client.namespace}"
+        if request.service == API_SERVER:
+            # A full pool of database connections must not cut off the namespace's controllers.
+            tenant = f"API clients in {tenant}"
         try:
-            return await self._context.tunnels.open(source, SERVICE_TOPIC, payload)
+            return await self._context.tunnels.open(
+                client.source, SERVICE_TOPIC, payload, tenant=tenant
+            )
         except Refused as error:
             raise ServiceRefused("refused by the source", str(error)) from error
         except Unavailable as error:

@@ -168,7 +168,8 @@ class StandInListener:
         if not await self._is_allowed(greeting, route):
             raise Refused(f"no NetworkPolicy allows connections from {greeting.client} to {where}")
         request = msgspec.msgpack.encode(PodPortRequest(proxy, greeting.port))
-        pod = await self._context.tunnels.open(route.target, CONNECT_TOPIC, request)
+        tenant = f"namespace {route.namespace}"
+        pod = await self._context.tunnels.open(route.target, CONNECT_TOPIC, request, tenant=tenant)
         try:
             if data:
                 await pod.write(data)

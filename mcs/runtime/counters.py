@@ -23,6 +23,8 @@ CounterName = Literal[
     "tunnel_connections",
     "tunnel_resets",
     "tunnel_refusals",
+    "tunnel_limit_refusals",
+    "tunnel_lost_connections",
 ]
 
 COUNTERS: Final[Counter[tuple[CounterName, str]]] = Counter()

@@ -43,6 +43,7 @@ class TunnelConnection:
         clock: The source of time.
         schedule: Called when the connection has records to send, or has ended.
         opening: The record that opens the connection, or None if the peer opened it.
+        tenant: The tenant whose share of the limits the connection uses.
     """
 
     def __init__(
@@ -52,6 +53,8 @@ class TunnelConnection:
         clock: Clock,
         schedule: Callable[[TunnelConnection], None],
         opening: Record | None = None,
+        *,
+        tenant: str = "",
     ) -> None:
         self.id = id
         self._budget = budget
@@ -79,12 +82,20 @@ class TunnelConnection:
         self._lent_bytes = self._credit_to_grant = 0
         self._traffic = TrafficMeter()
         self._has_peer_finished = False
-        self._count_connection(1)
+        self._tenant = tenant
+        self._count = budget.opened if self._is_outgoing else budget.accepted
+        self._usage = self._count.add(tenant)
+        COUNTERS["tunnel_connections", budget.cluster] += 1
 
     @property
     def is_answered(self) -> bool:
         """Whether the connection was accepted or has failed."""
         return self._is_accepted or self._failure is not None
+
+    @property
+    def is_established(self) -> bool:
+        """Whether the connection was accepted, and has been neither closed nor broken."""
+        return self._is_accepted and not self._is_closed and self._failure is None
 
     @property
     def has_ended(self) -> bool:
@@ -113,7 +124,7 @@ class TunnelConnection:
                 return b""
             self._check_usable()
             await self._wait()
-        await self._budget.receiving.wait()
+        await self._budget.receiving.wait_in_line(self._usage.receivers)
         if not self._received:
             return await self.read()
         data = bytes(self._received.popleft())
@@ -128,6 +139,7 @@ class TunnelConnection:
         Raises:
             Unavailable: The connection broke, or one of its ends has closed it.
         """
+        await self._budget.sending.wait_in_line(self._usage.senders)
         self._budget.sending.count(len(data))
         await self._budget.sending.wait()
         self._check_writable()
@@ -368,14 +380,8 @@ class TunnelConnection:
         if not (self._is_released or self._received or self._lent_bytes) and self.has_ended:
             self._resize_window(-self._window)
             self._is_released = True
-            self._count_connection(-1)
-
-    def _count_connection(self, change: int) -> None:
-        if self._is_outgoing:
-            self._budget.opened += change
-        else:
-            self._budget.accepted += change
-        COUNTERS["tunnel_connections", self._budget.cluster] += change
+            self._count.remove(self._tenant)
+            COUNTERS["tunnel_connections", self._budget.cluster] -= 1
 
     def _check_usable(self) -> None:
         if self._failure is not None:

@@ -52,9 +52,16 @@ class Handshaker:
         self._own_key = "" if find_key else sealing.renew()
 
     async def request(
-        self, cluster: str, subject: str, session: int, timeout_s: float
+        self,
+        cluster: str,
+        subject: str,
+        session: int,
+        timeout_s: float,
+        known: tuple[str, ...] = (),
     ) -> AgreedSession:
         """Agree on a session with the first process in `cluster` that responds on `subject`.
+
+        The processes with the addresses in `known` let the other replicas respond first.
 
         Raises:
             NoAnswer: No valid response arrived in time.
@@ -66,7 +73,7 @@ class Handshaker:
             if self._find_key:
                 secret = self._sealing.seal(own_secret, key, subject.encode())
             request = msgspec.msgpack.encode(
-                Greeting(self._address, session, secret, self._own_key)
+                Greeting(self._address, session, secret, self._own_key, known)
             )
             response = await self._bus.ask(subject, request, timeout_s=timeout_s)
             peer = msgspec.msgpack.decode(response, type=Greeting)

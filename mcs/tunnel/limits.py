@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 from typing import Final
 
@@ -14,6 +15,9 @@ MIB: Final = 1024 * 1024
 BURST_S: Final = 2.0
 # The burst size for a peer cluster. A longer burst at this high rate would delay scheduling.
 PEER_BURST_S: Final = 0.1
+# A tenant may have this many connections for each connection that is still free. One tenant can
+# thus take 80% of the limit, a second one 80% of the rest, and so on.
+TENANT_CONNECTIONS_PER_FREE: Final = 4
 
 
 class TunnelLimits(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,7 +34,7 @@ class TunnelLimits(msgspec.Struct, frozen=True, kw_only=True):
         bytes_per_second_by_cluster: Pairs of a cluster and its own `bytes_per_second`.
     """
 
-    max_connections: int = 2048
+    max_connections: int = 2560
     bytes_per_second: int = 64 * MIB
     buffer_bytes: int = 24 * MIB
     max_connections_by_cluster: tuple[tuple[str, int], ...] = ()
@@ -55,8 +59,20 @@ class BandwidthLimiter:
 
     async def wait(self) -> None:
         """Wait until the bytes that were counted so far are within the rate."""
-        if (wait_s := self._until_s - self._clock.monotonic() - self._burst_s) > 0:
+        if (wait_s := self._compute_wait_s()) > 0:
             await self._clock.sleep(wait_s)
+
+    async def wait_in_line(self, line: asyncio.Lock) -> None:
+        """Wait like `wait`, but behind the earlier callers with the same `line`.
+
+        At the limit, the lines take turns, however many callers each of them has.
+        """
+        if self._compute_wait_s() > 0:
+            async with line:
+                await self.wait()
+
+    def _compute_wait_s(self) -> float:
+        return self._until_s - self._clock.monotonic() - self._burst_s
 
 
 class TrafficMeter:
@@ -78,12 +94,57 @@ class TrafficMeter:
         return int(self._bytes * math.exp(self._updated_s - now_s))
 
 
+class TenantUsage:
+    """One tenant's number of connections, and the lines in which they wait for bandwidth."""
+
+    def __init__(self) -> None:
+        self.connections = 0
+        self.senders = asyncio.Lock()
+        self.receivers = asyncio.Lock()
+
+
+class ConnectionCount:
+    """The open connections with a peer cluster in one direction, in total and by tenant.
+
+    The tenant "" stands for mcs itself, and for all tenants of a peer whose version names none.
+    """
+
+    def __init__(self, limit: int) -> None:
+        self.total = 0
+        self._limit = limit
+        self._tenants: dict[str, TenantUsage] = {}
+
+    def add(self, tenant: str) -> TenantUsage:
+        """Count a new connection, and return the usage of its tenant."""
+        if (usage := self._tenants.get(tenant)) is None:
+            usage = self._tenants[tenant] = TenantUsage()
+        usage.connections += 1
+        self.total += 1
+        return usage
+
+    def remove(self, tenant: str) -> None:
+        """Stop counting a connection."""
+        self.total -= 1
+        self._tenants[tenant].connections -= 1
+        if not self._tenants[tenant].connections:
+            del self._tenants[tenant]
+
+    def describe_reached_limit(self, tenant: str) -> str:
+        """Describe the connections that leave no room for another one of a tenant, or return ""."""
+        free, usage = self._limit - self.total, self._tenants.get(tenant)
+        if free <= 0:
+            return f"{self.total} connections"
+        if tenant and usage and usage.connections >= TENANT_CONNECTIONS_PER_FREE * free:
+            return f"{usage.connections} connections of {tenant}"
+        return ""
+
+
 class PeerBudget:
     """The limits of one peer cluster, and how much of them all of its sessions use.
 
     Attributes:
-        accepted: The number of open connections that the peer has opened.
-        opened: The number of open connections that this process has opened.
+        accepted: The open connections that the peer has opened.
+        opened: The open connections that this process has opened.
         borrowed_bytes: The sum of the amounts by which receive windows exceed their initial size.
         unacknowledged_bytes: The sent bytes that are kept for retransmission.
     """
@@ -97,7 +158,7 @@ class PeerBudget:
         rate = dict(limits.bytes_per_second_by_cluster).get(cluster, limits.bytes_per_second)
         self.sending = BandwidthLimiter(clock, rate, PEER_BURST_S)
         self.receiving = BandwidthLimiter(clock, rate, PEER_BURST_S)
-        self.accepted = 0
-        self.opened = 0
+        self.accepted = ConnectionCount(self.max_connections)
+        self.opened = ConnectionCount(self.max_connections)
         self.borrowed_bytes = 0
         self.unacknowledged_bytes = 0

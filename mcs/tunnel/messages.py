@@ -41,12 +41,15 @@ class Greeting(msgspec.Struct, frozen=True, array_like=True):
         secret: The sender's contribution to the session's keys, encrypted for the receiver. It is
             unencrypted in a request to a process whose public key is not in the log.
         key: The public key of a requesting process whose key is not in the log.
+        known: The addresses of the replicas with which the requester already has a session. These
+            replicas respond late, so that another replica can respond first.
     """
 
     address: _Address
     session: _Number
     secret: Annotated[bytes, msgspec.Meta(max_length=256)]
     key: Annotated[str, msgspec.Meta(max_length=256)] = ""
+    known: Annotated[tuple[_Address, ...], msgspec.Meta(max_length=256)] = ()
 
 
 class RecordKind(IntEnum):
@@ -72,12 +75,16 @@ class RecordKind(IntEnum):
 
 
 class Record(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One message about the connection with the id `connection`. `kind` is a `RecordKind`."""
+    """One message about the connection with the id `connection`. `kind` is a `RecordKind`.
+
+    In an `OPEN` record, `tenant` names the tenant whose share of the limits the connection uses.
+    """
 
     kind: int
     connection: _Number
     number: _Number = 0
     data: bytes = b""
+    tenant: Annotated[str, msgspec.Meta(max_length=128)] = ""
 
 
 class TunnelFrame(msgspec.Struct, frozen=True, array_like=True):

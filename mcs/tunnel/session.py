@@ -11,6 +11,7 @@ from typing import Final
 
 from mcs.errors import Unavailable
 from mcs.ports import Clock
+from mcs.runtime.counters import COUNTERS
 from mcs.tunnel.connection import TunnelConnection
 from mcs.tunnel.limits import PeerBudget
 from mcs.tunnel.link import ReliableLink
@@ -47,6 +48,7 @@ class TunnelSession:
         link: The link to the peer process.
         budget: The limits of the peer cluster.
         clock: The source of time.
+        peer_address: The address of the peer process.
         publish: Sends a NATS message to the peer process.
         on_open: Called with each `OPEN` record, and must call `admit` or `reject`. It is None at
             the end that opens the connections.
@@ -64,11 +66,13 @@ class TunnelSession:
         budget: PeerBudget,
         clock: Clock,
         *,
+        peer_address: str,
         publish: Callable[[bytes], Awaitable[None]],
         on_open: Callable[[TunnelSession, Record], None] | None,
         is_peer_replaced: Callable[[], Awaitable[bool]] | None,
     ) -> None:
         self.budget = budget
+        self.peer_address = peer_address
         self.is_outgoing = on_open is None
         self.is_retired = False
         self.end_reason = ""
@@ -100,17 +104,22 @@ class TunnelSession:
         """Whether the session has no connections, and the peer has received all of their data."""
         return not self._connections and self._link.is_flushed
 
-    def open(self, topic: bytes, request: bytes) -> TunnelConnection:
+    @property
+    def connection_count(self) -> int:
+        """The number of connections that the session carries."""
+        return len(self._connections)
+
+    def open(self, topic: bytes, request: bytes, tenant: str = "") -> TunnelConnection:
         """Start to open a connection, and return it before the peer has answered."""
         self._last_id += 1
-        opening = Record(RecordKind.OPEN, self._last_id, len(topic), topic + request)
-        connection = self._add_connection(self._last_id, opening)
+        opening = Record(RecordKind.OPEN, self._last_id, len(topic), topic + request, tenant)
+        connection = self._add_connection(self._last_id, opening, tenant)
         self._schedule(connection)
         return connection
 
     def admit(self, opening: Record) -> TunnelConnection:
         """Create the connection that the peer requests with an `OPEN` record."""
-        return self._add_connection(opening.connection, None)
+        return self._add_connection(opening.connection, None, opening.tenant)
 
     def reject(self, opening: Record, kind: RecordKind, reason: str = "") -> None:
         """Answer an `OPEN` record with a `REFUSE` or `REDIRECT` record.
@@ -144,6 +153,8 @@ class TunnelSession:
         """Reset all connections with the error message `reason`, and make `run` return."""
         self.end_reason = self.end_reason or reason
         for connection in list(self._connections.values()):
+            if connection.is_established:
+                COUNTERS["tunnel_lost_connections", self.budget.cluster] += 1
             connection.break_off(Unavailable(self.end_reason))
         self._connections.clear()
         self._ready.clear()
@@ -206,8 +217,10 @@ class TunnelSession:
         self._last_id = record.connection
         self._on_open(self, record)
 
-    def _add_connection(self, id: int, opening: Record | None) -> TunnelConnection:
-        connection = TunnelConnection(id, self.budget, self._clock, self._schedule, opening)
+    def _add_connection(self, id: int, opening: Record | None, tenant: str) -> TunnelConnection:
+        connection = TunnelConnection(
+            id, self.budget, self._clock, self._schedule, opening, tenant=tenant
+        )
         self._connections[id] = connection
         self._used_s = self._clock.monotonic()
         return connection

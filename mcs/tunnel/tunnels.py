@@ -27,7 +27,7 @@ from mcs.tunnel.handshake import AgreedSession, Handshaker, KeyFinder
 from mcs.tunnel.limits import PeerBudget, TrafficMeter, TunnelLimits
 from mcs.tunnel.link import ReliableLink
 from mcs.tunnel.messages import HEADER, MAX_REQUEST_BYTES, Record, RecordKind
-from mcs.tunnel.session import HEARTBEAT_S, TunnelSession
+from mcs.tunnel.session import HEARTBEAT_S, SILENT_AFTER_S, TunnelSession
 from mcs.tunnel.splice import splice
 
 # How long to wait for a cluster that sends nothing. With four seconds, kubectl can report an
@@ -38,6 +38,10 @@ OPEN_TIMEOUT_S: Final = 40.0
 RETRY_S: Final = 0.25
 # The number of sessions with one cluster, in each direction. Each of its replicas needs one.
 MAX_SESSIONS: Final = 16
+# While connections overlap, a process searches for further replicas of the peer at this interval.
+DISCOVERY_INTERVAL_S: Final = 10.0
+# The delay with which a replica responds to a requester that already has a session with it.
+KNOWN_REPLICA_DELAY_S: Final = 0.5
 # A probe is a connection with this topic, which the peer refuses without calling a handler.
 _PROBE_TOPIC: Final = ""
 
@@ -62,6 +66,9 @@ class Tunnels:
         limits: The limits for each peer cluster.
         find_key: Returns a cluster's published public key. If it is given, only the process that
             owns this key can act for the cluster.
+
+    Attributes:
+        address: The random name by which peers distinguish this process from other replicas.
     """
 
     def __init__(
@@ -83,8 +90,8 @@ class Tunnels:
         self._limits = limits
         self._find_key = find_key
         unique = draw_id().encode() + sealing.generate_secret()
-        self._address = hashlib.sha256(unique).hexdigest()[:16]
-        self._handshaker = Handshaker(self._address, bus, sealing, find_key)
+        self.address = hashlib.sha256(unique).hexdigest()[:16]
+        self._handshaker = Handshaker(self.address, bus, sealing, find_key)
         self._handlers: dict[str, ConnectionHandler] = {}
         self._budgets: dict[str, PeerBudget] = {}
         # The sessions by peer cluster and id.
@@ -95,6 +102,7 @@ class Tunnels:
         # The dicts are ordered sets, so that simulations are reproducible.
         self._session_tasks: _Tasks = {}
         self._connection_tasks: _Tasks = {}
+        self._discoveries: dict[str, asyncio.Task[None]] = {}
         self._running = asyncio.Event()
         self._draining = asyncio.Event()
 
@@ -108,7 +116,7 @@ class Tunnels:
         self._handlers[topic] = handler
 
     async def open(
-        self, cluster: str, topic: str, request: bytes, *, retry: bool = True
+        self, cluster: str, topic: str, request: bytes, *, retry: bool = True, tenant: str = ""
     ) -> DuplexConnection:
         """Open a connection to the handler of `topic` in `cluster`. The caller must close it.
 
@@ -118,6 +126,8 @@ class Tunnels:
             request: The request for the handler.
             retry: Whether to wait for a peer that is starting, and to try another replica if the
                 first one stops responding. The handlers of both replicas might then be called.
+            tenant: The user of the connection, such as "namespace ml". Tenants share the limits
+                fairly, and their connections are spread over the peer's replicas.
 
         Raises:
             Refused: The handler refused the connection, or a limit is reached.
@@ -132,11 +142,11 @@ class Tunnels:
         started_s = self._clock.monotonic()
         while True:
             session = await self._find_session(cluster, retry=retry)
-            budget = session.budget
-            if budget.opened >= budget.max_connections and topic != _PROBE_TOPIC:
-                COUNTERS["tunnel_refusals", cluster] += 1
-                raise Refused(self._describe_limit(budget, "to"))
-            connection = session.open(topic.encode(), request)
+            if tenant and session.connection_count:
+                session = self._choose_replica(cluster) or session
+            if topic != _PROBE_TOPIC and (reason := self._check_limit(session, tenant)):
+                raise Refused(reason)
+            connection = session.open(topic.encode(), request, tenant)
             try:
                 await self._wait_for_answer(session, connection, started_s, retry=retry)
             except BaseException as error:
@@ -159,9 +169,17 @@ class Tunnels:
         with contextlib.suppress(Refused):
             (await self.open(cluster, _PROBE_TOPIC, b"")).abort()
 
+    def list_silent_sessions(self) -> list[TunnelSession]:
+        """Return the sessions whose connections are stalled, because their peer sends nothing."""
+        return [
+            each
+            for each in self._list_sessions()
+            if each.connection_count and each.silent_s >= SILENT_AFTER_S
+        ]
+
     async def run(self) -> None:
         """Carry connections until cancelled, and then reset the connections that remain."""
-        frames = self._build_subject(self._cluster, "*", self._address)
+        frames = self._build_subject(self._cluster, "*", self.address)
         handshakes = self._build_subject(self._cluster, "*")
         async with contextlib.AsyncExitStack() as stack:
             stack.push_async_callback(
@@ -181,7 +199,8 @@ class Tunnels:
     async def drain(self) -> None:
         """Accept no new connections from other clusters, and wait until all connections end."""
         self._draining.set()
-        while any(budget.opened or budget.accepted for budget in self._budgets.values()) or not all(
+        budgets = self._budgets.values()
+        while any(each.opened.total or each.accepted.total for each in budgets) or not all(
             session.is_idle for session in self._list_sessions()
         ):
             await self._clock.sleep(RETRY_S)
@@ -199,9 +218,10 @@ class Tunnels:
         self._running.clear()
         for session in self._list_sessions():
             session.end(f"the {self._service} of cluster {self._cluster} has stopped")
-        for task in self._connection_tasks:
+        cancelled = [*self._connection_tasks, *self._discoveries.values()]
+        for task in cancelled:
             task.cancel()
-        if tasks := [*self._session_tasks, *self._connection_tasks]:
+        if tasks := [*self._session_tasks, *cancelled]:
             await asyncio.wait(tasks)
 
     def _list_sessions(self) -> list[TunnelSession]:
@@ -211,12 +231,43 @@ class Tunnels:
         topic = "-".join(filter(None, ("tunnel", self._service, address)))
         return subjects.build_request_subject(recipient, sender, topic)
 
-    def _describe_limit(self, budget: PeerBudget, direction: str) -> str:
+    def _check_limit(self, session: TunnelSession, tenant: str) -> str:
+        """Return why a limit forbids another connection and count that refusal, or return ""."""
+        budget = session.budget
+        count, direction = (
+            (budget.opened, "to") if session.is_outgoing else (budget.accepted, "from")
+        )
+        if not (connections := count.describe_reached_limit(tenant)):
+            return ""
+        COUNTERS["tunnel_refusals", budget.cluster] += 1
+        COUNTERS["tunnel_limit_refusals", budget.cluster] += 1
         remedy = ", or raise its --peer-connections" if self._service == "relay" else ""
         return (
-            f"the {self._service} of cluster {self._cluster} already has {budget.max_connections} "
-            f"connections {direction} cluster {budget.cluster}: close some of them{remedy}"
+            f"the {self._service} of cluster {self._cluster} already has {connections} "
+            f"{direction} cluster {budget.cluster}: close some of them{remedy}"
         )
+
+    def _choose_replica(self, cluster: str) -> TunnelSession | None:
+        """Return the session with the fewest connections, and search for further replicas."""
+        if cluster not in self._discoveries:
+            task = self._discoveries[cluster] = asyncio.create_task(self._discover(cluster))
+            task.add_done_callback(lambda _: self._discoveries.pop(cluster))
+        sessions = self._list_usable_sessions(cluster)
+        return min(sessions, key=lambda each: each.connection_count, default=None)
+
+    async def _discover(self, cluster: str) -> None:
+        """Start a session with each further replica in `cluster`, and delay the next search."""
+        subject = self._build_subject(cluster, self._cluster)
+        with contextlib.suppress(Unavailable):
+            while 0 < len(sessions := self._list_usable_sessions(cluster)) < MAX_SESSIONS // 2:
+                id, known = next(self._session_ids), tuple(each.peer_address for each in sessions)
+                agreed = await self._handshaker.request(
+                    cluster, subject, id, RESPONSE_TIMEOUT_S, known
+                )
+                if agreed.peer.address in known:
+                    break
+                self._start_session(cluster, id, agreed, is_outgoing=True)
+        await self._clock.sleep(DISCOVERY_INTERVAL_S)
 
     async def _find_session(self, cluster: str, *, retry: bool) -> TunnelSession:
         """Return a responsive session with `cluster`, and start one if there is none."""
@@ -244,8 +295,12 @@ class Tunnels:
         raise failure
 
     def _get_usable_session(self, cluster: str) -> TunnelSession | None:
+        return next(iter(self._list_usable_sessions(cluster)), None)
+
+    def _list_usable_sessions(self, cluster: str) -> list[TunnelSession]:
+        """Return the sessions in which this process can open connections, newest first."""
         sessions = reversed(self._sessions[cluster].values())
-        return next((each for each in sessions if each.is_outgoing and each.is_usable), None)
+        return [each for each in sessions if each.is_outgoing and each.is_usable]
 
     async def _wait_for_answer(
         self, session: TunnelSession, connection: TunnelConnection, started_s: float, *, retry: bool
@@ -268,7 +323,11 @@ class Tunnels:
         agreed, response = await self._handshaker.respond(subject, request, id)
         if not self._running.is_set():
             raise Refused("the tunnel has stopped")
-        self._start_session(cluster, id, agreed, is_outgoing=False)
+        if self.address in agreed.peer.known:
+            # The requester discards this response, which only shows that no other replica is left.
+            await self._clock.sleep(KNOWN_REPLICA_DELAY_S)
+        else:
+            self._start_session(cluster, id, agreed, is_outgoing=False)
         return response
 
     def _start_session(
@@ -283,6 +342,7 @@ class Tunnels:
             ReliableLink(agreed.peer.session, agreed.ciphers, budget, self._traffic, self._clock),
             budget,
             self._clock,
+            peer_address=agreed.peer.address,
             publish=functools.partial(self._bus.publish, subject),
             on_open=None if is_outgoing else self._accept,
             is_peer_replaced=self._find_key
@@ -323,14 +383,14 @@ class Tunnels:
             session.reject(opening, RecordKind.REDIRECT)
         elif topic == _PROBE_TOPIC:
             session.reject(opening, RecordKind.REFUSE)
-        elif topic not in self._handlers or budget.accepted >= budget.max_connections:
+        elif topic not in self._handlers:
             COUNTERS["tunnel_refusals", budget.cluster] += 1
             reason = (
-                self._describe_limit(budget, "from")
-                if topic in self._handlers
-                else f"the {self._service} of cluster {self._cluster} does not offer this kind of "
+                f"the {self._service} of cluster {self._cluster} does not offer this kind of "
                 "connection: check that it has started, and that its version is recent enough"
             )
+            session.reject(opening, RecordKind.REFUSE, reason)
+        elif reason := self._check_limit(session, opening.tenant):
             session.reject(opening, RecordKind.REFUSE, reason)
         else:
             connection = session.admit(opening)

@@ -81,6 +81,21 @@ CASES = {
         {'mcs_objects_skipped_total{resource="pods"}': "1x170 2x10"},
         {'mcs_objects_skipped_total{resource="pods"}': "1x180"},
     ),
+    "McsConnectionsLost": (
+        {'mcs_tunnel_lost_connections_total{peer="c2"}': "_x170 3x10"},
+        # Applications reset their own connections all the time.
+        {'mcs_tunnel_lost_connections_total{peer="c2"}': "3x180"}
+        | {'mcs_tunnel_resets_total{peer="c2"}': "0+50x180"},
+    ),
+    "McsConnectionLimitReached": (
+        {'mcs_tunnel_limit_refusals_total{peer="c2"}': "1x170 2x10"},
+        {'mcs_tunnel_limit_refusals_total{peer="c2"}': "1x180"},
+    ),
+    "McsConnectionsRefused": (
+        {'mcs_tunnel_refusals_total{peer="c2"}': "0+10x180"},
+        # A backend restarts.
+        {'mcs_tunnel_refusals_total{peer="c2"}': "0x175 500x5"},
+    ),
     "McsCertificateExpires": (
         {"mcs_nats_certificate_expiration_timestamp_seconds": f"{29 * DAY_S}x180"},
         {"mcs_nats_certificate_expiration_timestamp_seconds": f"{31 * DAY_S}x180"},

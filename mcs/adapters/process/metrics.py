@@ -37,6 +37,8 @@ Agent and relay:
     mcs_tunnel_connections{peer}: Open connections with another cluster.
     mcs_tunnel_resets_total{peer}: Connections that broke or were aborted.
     mcs_tunnel_refusals_total{peer}: Connections that this process refused.
+    mcs_tunnel_limit_refusals_total{peer}: Connections that were refused because of a limit.
+    mcs_tunnel_lost_connections_total{peer}: Connections that broke because of mcs or NATS.
 """
 
 from __future__ import annotations
@@ -131,6 +133,16 @@ _SERVICE_COUNTERS: Final = {
         "mcs_tunnel_refusals",
         "peer",
         "Number of connections through the tunnel that this process refused",
+    ),
+    "tunnel_limit_refusals": (
+        "mcs_tunnel_limit_refusals",
+        "peer",
+        "Number of connections through the tunnel that this process refused because of a limit",
+    ),
+    "tunnel_lost_connections": (
+        "mcs_tunnel_lost_connections",
+        "peer",
+        "Number of open connections that broke because the peer process stopped or was unreachable",
     ),
 }
 # These counts can decrease, so they are exported as gauges.

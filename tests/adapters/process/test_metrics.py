@@ -130,6 +130,8 @@ def test_every_controller_counter_is_exported():
         "mcs_tunnel_connections": 11,
         "mcs_tunnel_resets_total": 12,
         "mcs_tunnel_refusals_total": 13,
+        "mcs_tunnel_limit_refusals_total": 14,
+        "mcs_tunnel_lost_connections_total": 15,
     }
 
 

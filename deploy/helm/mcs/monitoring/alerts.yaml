@@ -125,3 +125,32 @@ groups:
           summary: A certificate for NATS expires in {{ $value | humanizeDuration }}
           description: "{{ $labels.instance }} cannot connect to NATS after the certificate expires."
           runbook: docs/troubleshooting/alerts.md#mcscertificateexpires
+
+  - name: mcs-connections
+    rules:
+      - alert: McsConnectionsLost
+        expr: |
+          increase(mcs_tunnel_lost_connections_total[10m]) > 0
+          or (mcs_tunnel_lost_connections_total unless mcs_tunnel_lost_connections_total offset 10m)
+        labels: {severity: warning}
+        annotations:
+          summary: Connections with cluster {{ $labels.peer }} were reset
+          description: "{{ $labels.instance }} lost the mcs process at the other end of open connections."
+          runbook: docs/troubleshooting/alerts.md#mcsconnectionslost
+      - alert: McsConnectionLimitReached
+        expr: |
+          increase(mcs_tunnel_limit_refusals_total[10m]) > 0
+          or (mcs_tunnel_limit_refusals_total unless mcs_tunnel_limit_refusals_total offset 10m)
+        labels: {severity: warning}
+        annotations:
+          summary: Connections with cluster {{ $labels.peer }} have reached a limit
+          description: "{{ $labels.instance }} refuses new connections of at least one namespace."
+          runbook: docs/troubleshooting/alerts.md#mcsconnectionlimitreached
+      - alert: McsConnectionsRefused
+        expr: rate(mcs_tunnel_refusals_total[5m]) > 0.1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Connections with cluster {{ $labels.peer }} keep being refused
+          description: "See the log of {{ $labels.instance }} for the clients and the causes."
+          runbook: docs/troubleshooting/alerts.md#mcsconnectionsrefused
