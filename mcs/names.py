@@ -65,6 +65,8 @@ RELAY_APP: Final = "mcs-relay"
 """The name of the relay's Deployment, Service and ServiceAccount."""
 STAND_IN_PORT: Final = 10200
 """The port on which the relay accepts connections from stand-in pods."""
+REPLICA_PORT: Final = 10201
+"""The port on which the replicas of the relay check that the other replicas are running."""
 ALIAS_PORTS: Final = range(20_000, 30_000)
 """The ports on which the relay accepts connections to the Services of sources."""
 EXCLUDE_FROM_BACKUP: Final = {"velero.io/exclude-from-backup": "true"}

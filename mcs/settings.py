@@ -100,8 +100,8 @@ class RelaySettings(msgspec.Struct, frozen=True, kw_only=True):
         roles: Whether the cluster is a source, a target or both.
         domain: The prefix of the annotations and labels of mcs.
         namespace: The namespace in which the agent and the relay run.
-        drain_s: How long a stopping relay waits for open connections to end. The kubelet's grace
-            period is 30 s.
+        drain_s: How long a stopping relay waits for open connections to end, unless its pod was
+            deleted with a longer grace period.
     """
 
     cluster: str

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import socket
 
 from prometheus_client import CollectorRegistry
 
@@ -71,6 +72,7 @@ async def run_relay(
                 tunnels=tunnels,
                 network=SystemTcpNetwork(),
                 clock=clock,
+                pod_name=socket.gethostname(),
             )
         )
         await _run_until_cancelled(relay)

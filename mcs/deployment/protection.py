@@ -53,6 +53,7 @@ def build_network_policy(
     clients: Sequence[str] = (),
     *,
     open_ports: range | None = None,
+    replica_port: int | None = None,
 ) -> Json:
     """Build the NetworkPolicy that limits the incoming connections of an mcs process.
 
@@ -64,6 +65,7 @@ def build_network_policy(
         port: An additional port to open.
         clients: The CIDRs that may connect to `port`. If empty, any address may connect.
         open_ports: A range of ports to which any address may connect.
+        replica_port: A port to which only the replicas of the process may connect.
     """
     ingress: list[Json] = [{"ports": [{"port": METRICS_PORT}]}]
     if port is not None:
@@ -72,6 +74,8 @@ def build_network_policy(
     if open_ports:
         ingress.append({"ports": [{"port": open_ports[0], "endPort": open_ports[-1]}]})
     selector: Json = {"matchLabels": build_app_labels(name)}
+    if replica_port is not None:
+        ingress.append({"ports": [{"port": replica_port}], "from": [{"podSelector": selector}]})
     return _build_policy(name, settings.namespace, settings, selector, ingress)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import cast
 
 from mcs.deployment.protection import (
     build_disruption_budget,
@@ -20,7 +21,7 @@ from mcs.deployment.workloads import (
     build_service_monitor_objects,
 )
 from mcs.kubernetes.json_data import Json, get_dict
-from mcs.names import ALIAS_PORTS, RELAY_APP, STAND_IN_PORT, format_stand_in_namespace
+from mcs.names import ALIAS_PORTS, RELAY_APP, REPLICA_PORT, STAND_IN_PORT, format_stand_in_namespace
 from mcs.networking.alias_services import RELAY_SELECTOR_LABELS
 from mcs.settings import SOURCE
 
@@ -45,13 +46,28 @@ def build_relay_objects(
     deployment = build_deployment(RELAY_APP, settings, "relay", environment, None)
     template = get_dict(get_dict(deployment, "spec"), "template")
     get_dict(get_dict(template, "metadata"), "labels").update(RELAY_SELECTOR_LABELS)
+    _leave_grace_period_to_operator(get_dict(template, "spec"))
     return [
         *(for_stand_ins if SOURCE in roles else []),
         build_service_account(namespace, RELAY_APP),
         *build_role_with_binding(RELAY_APP, rules, build_account_subject(RELAY_APP, namespace)),
         deployment,
         build_disruption_budget(RELAY_APP, namespace),
-        # The relay itself checks the address of each client, so these ports are open to all.
-        build_network_policy(RELAY_APP, settings, STAND_IN_PORT, open_ports=ALIAS_PORTS),
+        # The relay itself checks the address of each client, so any client may connect.
+        build_network_policy(
+            RELAY_APP, settings, STAND_IN_PORT, open_ports=ALIAS_PORTS, replica_port=REPLICA_PORT
+        ),
         *build_service_monitor_objects(RELAY_APP, settings),
     ]
+
+
+def _leave_grace_period_to_operator(pod: Json) -> None:
+    """Move the grace period from the pod to its probes.
+
+    The pod's grace period is the time for which the relay drains. If the manifest lacks the field,
+    an operator's value survives upgrades. A relay that hangs must still be killed soon.
+    """
+    field = "terminationGracePeriodSeconds"
+    seconds, [container] = pod.pop(field), cast("list[Json]", pod["containers"])
+    for probe in "startupProbe", "livenessProbe":
+        get_dict(container, probe)[field] = seconds

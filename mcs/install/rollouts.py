@@ -22,6 +22,7 @@ from mcs.kubernetes.status.rollout import (
     find_pod_problem,
     select_updated_pods,
 )
+from mcs.names import RELAY_APP
 
 _WORKLOADS: Final = {kind.name: kind for kind in (DEPLOYMENTS, STATEFUL_SETS)}
 _GRACE_PERIOD_S: Final = 30.0
@@ -79,6 +80,13 @@ async def _wait_for_workload(
         workload = await site.api.get(kind, name, namespace=namespace)
         pending = describe_pending_rollout(workload)
         if not pending:
+            return ""
+        if workload.spec.paused and name == RELAY_APP:
+            progress.warn(
+                f"The relay in {site.name} keeps its old pods, because its rollout is paused. To "
+                f"upgrade it, run: kubectl --context {shlex.quote(site.context)} -n {namespace} "
+                f"rollout resume deployment {name}"
+            )
             return ""
         pods = await site.api.list(PODS, namespace=namespace, labels=f"{_LABEL}={name}")
         for pod in select_updated_pods(workload, pods.items):

@@ -37,7 +37,7 @@ from mcs.install.removal import delete_and_wait
 from mcs.install.sites import NAMESPACE, InstallationSite, build_namespace, connect_to_clusters
 from mcs.install.smoke_test import NAMESPACE as TEST_NAMESPACE
 from mcs.install.smoke_test import remove_test_namespace
-from mcs.install.waiting import InstallProgress
+from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import (
     CLAIMS,
@@ -61,11 +61,13 @@ from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.kubernetes.objects.tenancy import CREATED_FOR_LABEL, build_opening_labels, get_creator
 from mcs.kubernetes.ownership import PodRole, classify_pod
 from mcs.kubernetes.pod_state import PodState, get_pod_state
+from mcs.kubernetes.status.rollout import DEPLOYMENTS
 from mcs.kubernetes.volumes.locations import CLAIM_HOLD_POLICY
 from mcs.names import (
     EXEC_ROLE,
     NAMESPACE_LABEL,
     PROVIDER,
+    RELAY_APP,
     VIRTUAL_NODE_TAINT,
     Keys,
     format_stand_in_namespace,
@@ -202,6 +204,7 @@ async def _remove_agent_and_policies(
     query_rbac = filter(is_query_binding, objects)
     early = [each for each in admission if _get_name(each) not in _VOLUME_POLICIES]
     await _delete_manifests(site, [*query_rbac, *early], progress)
+    await _stop_relay(site, progress)
     await _delete_namespaces(site, [NAMESPACE, _STAND_IN_NAMESPACE], progress)
     late = [each for each in admission if _get_name(each) in _VOLUME_POLICIES]
     # The agent is gone, so no claim can become held after this check.
@@ -355,6 +358,25 @@ async def _delete_manifests(
             await delete_and_wait(
                 site, get_kind_of_manifest(manifest), [Object(metadata=metadata)], progress
             )
+
+
+async def _stop_relay(site: InstallationSite, progress: InstallProgress) -> None:
+    """Delete the relay without letting it drain.
+
+    Its grace period can be hours. Kubernetes would then wait for half of that time before it checks
+    again whether the deleted namespace is empty, even if the pods exit at once.
+    """
+    with suppress(NotFound):
+        await site.api.delete(DEPLOYMENTS, RELAY_APP, namespace=NAMESPACE)
+
+    async def delete_pods() -> str:
+        selector = f"app.kubernetes.io/name={RELAY_APP}"
+        pods = (await site.api.list(PODS, namespace=NAMESPACE, labels=selector)).items
+        for pod in pods:
+            await site.api.delete(PODS, pod.metadata.name, namespace=NAMESPACE, grace_s=1)
+        return f"the pods of {RELAY_APP} are shutting down" if pods else ""
+
+    await poll_until_ready(progress, site.name, delete_pods)
 
 
 async def _delete_namespaces(

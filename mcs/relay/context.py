@@ -23,6 +23,7 @@ class RelayContext:
 
     Attributes:
         name: The name of this cluster.
+        pod_name: The name of the relay's own pod.
         cluster: The API server, which the relay only reads. Its informers share their watches.
         tunnels: The connections to and from the relays of other clusters.
         network: The TCP connections to and from the pods of this cluster.
@@ -39,8 +40,10 @@ class RelayContext:
         tunnels: Tunnels,
         network: TcpNetwork,
         clock: Clock,
+        pod_name: str = "",
     ) -> None:
         self.name = settings.cluster
+        self.pod_name = pod_name
         self.keys = Keys(settings.domain)
         self.settings = settings
         self.cluster = WatchSharingClient(cluster)

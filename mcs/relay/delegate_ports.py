@@ -21,6 +21,7 @@ from mcs.names import RELAY_APP
 from mcs.networking.stand_ins import MAX_PORT
 from mcs.ports import DuplexConnection
 from mcs.relay.context import RelayContext
+from mcs.relay.fixed_answer import FixedAnswer
 from mcs.relay.pods import PodIdentity
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.runtime.network_policies import NetworkPolicyAuthorizer
@@ -78,29 +79,6 @@ class _PortTest(NamedTuple):
     policies: list[dict[str, Any]]
 
 
-class _FixedAnswer:
-    """A `DuplexConnection` that delivers fixed bytes and discards its input."""
-
-    def __init__(self, data: bytes) -> None:
-        self._unread = data
-
-    async def read(self) -> bytes:
-        data, self._unread = self._unread, b""
-        return data
-
-    async def write(self, data: bytes) -> None:
-        pass
-
-    async def finish_writing(self) -> None:
-        pass
-
-    async def close(self) -> None:
-        pass
-
-    def abort(self) -> None:
-        pass
-
-
 class DelegatePortServer:
     """The relay controller that connects sources to the ports of their delegates."""
 
@@ -150,7 +128,7 @@ class DelegatePortServer:
     async def _check(self, source: str, payload: bytes) -> DuplexConnection:
         request = _decode(payload, ReachabilityRequest)
         results = [self._check_pod(source, pod) for pod in request.pods]
-        return _FixedAnswer(msgspec.msgpack.encode(results))
+        return FixedAnswer(msgspec.msgpack.encode(results))
 
     def _check_pod(self, source: str, pod: PodCheck) -> int:
         """Return the known reachability of a pod, and schedule the tests that are due."""

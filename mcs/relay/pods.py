@@ -80,6 +80,11 @@ class PodDirectory:
         """Return the pod with this uid, or None if it has ended or does not exist."""
         return self._by_uid.get(uid)
 
+    def find_by_name(self, namespace: str, name: str) -> PodIdentity | None:
+        """Search all pods for the one with this name, and return None if there is none."""
+        pods = self._by_uid.values()
+        return next((e for e in pods if (e.namespace, e.name) == (namespace, name)), None)
+
     def list_at(self, address: str) -> Collection[PodIdentity]:
         """Return the pods that report an address as their own.
 

@@ -8,27 +8,35 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 from collections.abc import Sequence
 from typing import Final
 
 from mcs.relay.alias_listeners import AliasListeners
 from mcs.relay.context import RelayContext, RelayController
+from mcs.relay.dead_replicas import ReplicaMonitor, end_sessions_of_dead_peers
 from mcs.relay.delegate_ports import DelegatePortServer
 from mcs.relay.service_connections import ServiceConnector
 from mcs.relay.stand_ins import StandInListener
 from mcs.runtime.endless_tasks import EndlessTaskGroup
-from mcs.settings import SOURCE, TARGET
+from mcs.settings import RELAY, SOURCE, TARGET
 
 # Nodes keep sending new connections to a terminating pod until kube-proxy has seen the deletion.
 ENDPOINT_REMOVAL_S: Final = 2.0
+# A relay stops this long before its grace period ends, so that it can still notify its peers.
+SHUTDOWN_S: Final = 5.0
 
 RELAY_CONTROLLERS: Final[tuple[tuple[str, RelayController], ...]] = (
     (SOURCE, lambda context: StandInListener(context).run()),
     (TARGET, lambda context: DelegatePortServer(context).run()),
     (TARGET, lambda context: AliasListeners(context).run()),
     (SOURCE, lambda context: ServiceConnector(context).run()),
+    (RELAY, lambda context: ReplicaMonitor(context).run()),
+    (RELAY, end_sessions_of_dead_peers),
 )
-"""All controllers, each paired with the cluster role that requires it."""
+"""All controllers, each paired with the cluster role that requires it. `RELAY` means any role."""
+
+_logger = logging.getLogger(__name__)
 
 
 class Relay:
@@ -40,7 +48,8 @@ class Relay:
         controllers: Sequence[tuple[str, RelayController]] = RELAY_CONTROLLERS,
     ) -> None:
         self._context = context
-        self._controllers = [run for role, run in controllers if role in context.settings.roles]
+        roles = RELAY, *context.settings.roles
+        self._controllers = [run for role, run in controllers if role in roles]
         self._is_serving = False
 
     def get_unready_reason(self) -> str:
@@ -64,9 +73,21 @@ class Relay:
             self._is_serving = True
 
     async def drain(self) -> None:
-        """Wait until the open connections have ended, for at most `settings.drain_s` seconds."""
+        """Wait until the open connections have ended, or the pod's grace period is nearly over."""
         context = self._context
+        if not self._is_serving:
+            return
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(context.settings.drain_s if self._is_serving else 0):
+            async with asyncio.timeout(context.settings.drain_s):
                 await context.clock.sleep(ENDPOINT_REMOVAL_S)
                 await context.tunnels.drain()
+            return
+        # The signal can arrive before the watch shows the deletion, so read the deadline only now.
+        pod = context.pods.find_by_name(context.settings.namespace, context.pod_name)
+        if pod is None or pod.deadline_s is None:
+            return
+        if (left_s := pod.deadline_s - SHUTDOWN_S - context.clock.now()) >= 1:
+            _logger.info("waiting up to %.0f s for the open connections to end", left_s)
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(left_s):
+                    await context.tunnels.drain()

@@ -121,6 +121,15 @@ def test_chart_accepts_the_values_of_a_release_that_had_no_relay():
 
 
 @pytest.mark.needs("helm")
+def test_the_relay_can_have_a_longer_grace_period():
+    values = "relay.enabled=true", "relay.terminationGracePeriodSeconds=3600"
+
+    relay = rendered("agent.cluster=c1", *values)["Deployment", "mcs-system", "mcs-relay"]
+
+    assert relay["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] == 3600
+
+
+@pytest.mark.needs("helm")
 def test_the_query_server_keeps_its_defaults_in_an_older_release_and_can_be_turned_off():
     only = ("agent.enabled=false", "scheduler.enabled=true")
     stopped = rendered(*only, "queryServer.replicas=0")

@@ -58,6 +58,7 @@ class RelayCluster:
     """A cluster with a relay."""
 
     def __init__(self, peers, name, role):
+        self.name = name
         self.api = MemoryCluster(name, peers.clock)
         self.network = RecordingNetwork()
         self._peers, self._settings = peers, RelaySettings(cluster=name, roles=(role,))

@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from mcs.errors import NoAnswer
+from mcs.kubernetes.kinds import PODS
 from mcs.relay.context import RelayContext
 from mcs.relay.relay import ENDPOINT_REMOVAL_S, Relay
 from mcs.settings import SOURCE, TARGET, RelaySettings
@@ -29,6 +30,7 @@ async def run_relay(peers, controllers, **settings):
         log=log,
         tunnels=tunnels,
         network=None,
+        pod_name="relay",
         clock=peers.clock,
     )
     relay = Relay(context, controllers)
@@ -78,19 +80,31 @@ async def test_a_relay_runs_only_the_controllers_for_the_roles_of_its_cluster():
         assert started == [TARGET]
 
 
-@pytest.mark.parametrize(("closes_after_s", "drained_after_s"), [(10, 10), (60, 25)])
+@pytest.mark.parametrize(
+    ("grace_s", "closes_after_s", "drained_after_s"),
+    [(None, 10, 10), (None, 60, 25), (30, 60, 25), (600, 60, 60), (600, 900, 595)],
+)
 async def test_a_stopping_relay_waits_a_limited_time_for_open_connections(
-    closes_after_s, drained_after_s
+    grace_s, closes_after_s, drained_after_s
 ):
     accepted = []
 
     async def controller(context):
-        accepted.append(accept_connections(context.tunnels))
+        accepted.append((context.cluster, accept_connections(context.tunnels)))
         await asyncio.Event().wait()
 
-    async with Peers() as peers, run_relay(peers, [(SOURCE, controller)]) as relay:
+    async with (
+        Peers() as peers,
+        run_relay(peers, [(SOURCE, controller)], namespace="default") as relay,
+    ):
         client = await peers.start("c2").open("c1", "test", b"")
-        [[server]] = accepted
+        [(cluster, [server])] = accepted
+        spec = {"nodeName": "n", "containers": [{"name": "main", "image": "a"}]}
+        await cluster.create(
+            PODS, {"metadata": {"name": "relay"}, "spec": spec}, namespace="default"
+        )
+        if grace_s:
+            await cluster.delete(PODS, "relay", namespace="default", grace_s=grace_s)
         started_s = peers.clock.monotonic()
         draining = asyncio.create_task(relay.drain())
         await asyncio.sleep(ENDPOINT_REMOVAL_S + 1)

@@ -110,6 +110,8 @@ agent:
 # The relay, which connects pods to Services in other clusters. Enable it with the agent.
 relay:
   enabled: false
+  # How long a stopping replica keeps its connections open. Default: 30.
+  terminationGracePeriodSeconds: null
   # Number of replicas. All replicas carry connections.
   replicas: 2
   resources:
@@ -119,7 +121,7 @@ relay:
   options: {}
     # Maximum number of connections that each relay replica accepts from another cluster, and that
     # it opens to another cluster. Repeat the option to set limits for single clusters. Default:
-    # 2048.
+    # 2560.
     # peerConnections: []
     # Maximum bandwidth between each relay replica and another cluster, in MiB per second for each
     # direction. Repeat the option to set limits for single clusters. Default: 64.

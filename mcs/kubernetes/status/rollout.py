@@ -31,6 +31,7 @@ class WorkloadSpec(CamelCaseStruct, frozen=True, kw_only=True):
     """The desired replica count and the pod template of a Deployment or StatefulSet."""
 
     replicas: int = 1
+    paused: bool = False
     template: WorkloadTemplate = WorkloadTemplate()
 
 

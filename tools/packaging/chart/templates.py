@@ -45,6 +45,10 @@ _LIMITS_RESERVATIONS: Final = (
 _POD_VALUES: Final = (
     f"mergeOverwrite (fromJson `{json.dumps(POD_PLACEMENT)}`) (.Values.pod | default dict)"
 )
+_GRACE_PERIOD: Final = (
+    f"{{{{- with {_RELAY_VALUES}.terminationGracePeriodSeconds }}}}"
+    '{{ printf "terminationGracePeriodSeconds: %d" (int .) | nindent INDENT }}{{ end }}'
+)
 _FILE_BY_NAME: Final = {
     CERT_CONTROLLER: "cert-controller",
     QUERY_SERVER_APP: "query-server",
@@ -142,7 +146,7 @@ def _render_agent() -> Iterator[TemplateDocument]:
             condition["expression"] = expression
         for policy in items:
             for rule in policy["spec"].get("ingress", ()) if "spec" in policy else ():
-                if "from" in rule:
+                if any("ipBlock" in each for each in rule.get("from", ())):
                     rule["from"] = [loop[0], *rule["from"], loop[1]]
         for binding in filter(is_query_binding, items):
             binding["subjects"] = [for_each_group, *binding["subjects"], loop[1]]
@@ -257,6 +261,8 @@ def _add_placeholders(template: TemplateBuilder, values: str) -> dict[str, str]:
         "options": f"{{{{- include {options} | nindent INDENT }}}}",
         "pod": f"{{{{- {_POD_VALUES} | toYaml | nindent INDENT }}}}",
     }
+    if values == _RELAY_VALUES:
+        actions["grace period"] = _GRACE_PERIOD
     return {name: template.add_placeholder(action) for name, action in actions.items()}
 
 
@@ -286,4 +292,6 @@ def _load_objects(manifests: str, placeholders: dict[str, dict[str, str]]) -> li
                 item["spec"]["replicas"] = own["replicas"]
             container["resources"] = own["resources"]
             container["env"].append(own["options"])
+            if name == RELAY_APP:
+                pod[own["grace period"]] = None
     return items

@@ -177,7 +177,7 @@ def build_values() -> list[HelmValue]:
         _build_process_values(
             "agent", [*_convert_options(manifests.agent, own), roles, _CLUSTER_LABELS, _NODE_POOLS]
         ),
-        _build_process_values("relay", []),
+        _build_process_values("relay", [_build_grace_period_value()]),
         _build_process_values("scheduler", [_build_policy_values()]),
         _build_query_server_values(),
         _build_process_values("ui", []),
@@ -253,6 +253,15 @@ def _build_process_values(name: str, own: list[HelmValue]) -> HelmValue:
         HelmValue("options", f"Other options of `mcs {name}`.", {}, parts=tuple(options)),
     )
     return HelmValue(name, description, {}, parts=parts)
+
+
+def _build_grace_period_value() -> HelmValue:
+    return HelmValue(
+        "terminationGracePeriodSeconds",
+        "How long a stopping replica keeps its connections open. Default: 30.",
+        None,
+        {"type": ["integer", "null"], "minimum": 30},
+    )
 
 
 def _build_query_server_values() -> HelmValue:

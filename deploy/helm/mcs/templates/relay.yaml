@@ -89,7 +89,6 @@ spec:
         runAsNonRoot: true
         seccompProfile:
           type: RuntimeDefault
-      terminationGracePeriodSeconds: 30
       containers:
       - name: relay
         image: {{ .Values.image | quote }}
@@ -135,6 +134,7 @@ spec:
           periodSeconds: 1
           timeoutSeconds: 5
           failureThreshold: 180
+          terminationGracePeriodSeconds: 30
         livenessProbe:
           httpGet:
             path: /healthz
@@ -142,6 +142,7 @@ spec:
           periodSeconds: 10
           timeoutSeconds: 10
           failureThreshold: 6
+          terminationGracePeriodSeconds: 30
         readinessProbe:
           httpGet:
             path: /readyz
@@ -174,6 +175,7 @@ spec:
           secretName: {{ .Values.agent.natsSecret | quote }}
       {{- end }}
       {{- mergeOverwrite (fromJson `{"nodeSelector": {"kubernetes.io/os": "linux"}, "priorityClassName": "system-cluster-critical"}`) (.Values.pod | default dict) | toYaml | nindent 6 }}
+      {{- with (.Values.relay).terminationGracePeriodSeconds }}{{ printf "terminationGracePeriodSeconds: %d" (int .) | nindent 6 }}{{ end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -217,6 +219,13 @@ spec:
   - ports:
     - port: 20000
       endPort: 29999
+  - ports:
+    - port: 10201
+    from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: mcs-relay
+          app.kubernetes.io/part-of: mcs
   {{- if not .Values.foreignEgressPolicy }}
   egress:
   - {}
