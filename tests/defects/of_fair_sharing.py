@@ -50,7 +50,7 @@ OF_FAIR_SHARING = (
     build_defect(
         "fair sharing counts only CPU",
         "I15",
-        Edit(TeamUsage.compute_share, "if name in capacity:", 'if name == "cpu" in capacity:'),
+        Edit(TeamUsage.compute_share, "if name in capacity ", 'if name == "cpu" in capacity '),
     ),
     build_defect(
         "fair sharing ignores the placements of the current cycle",

@@ -60,7 +60,7 @@ OF_FULL_FLEETS = (
     build_defect(
         "a changed hint wakes no parked class",
         "I4",
-        Edit(ChangeTracker._follow_hints, "if value != before[hint]:", "if False:"),
+        Edit(ChangeTracker._follow_hints, "if is_due:", "if False:"),
     ),
     build_defect(
         "an agent applies the deferral of a class only to the named pod",
