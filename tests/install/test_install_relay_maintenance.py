@@ -126,6 +126,7 @@ async def test_a_killed_replica_resets_only_its_own_connections_and_none_hangs(c
     pod, _ = await target.api.items(RELAYS)
     container = pod["status"]["containerStatuses"][0]["containerID"].rpartition("/")[2]
     kill = [*target.machine.enter, "ctr", "-n", "k8s.io", "tasks", "kill", "-s", "SIGKILL"]
+    # The first connections make the source's relays discover both replicas of the target.
     async with connect(clusters, 20), connect(clusters, 20) as connections:
         assert await (await asyncio.create_subprocess_exec(*kill, container)).wait() == 0
 

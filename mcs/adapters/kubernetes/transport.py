@@ -239,6 +239,12 @@ class ApiServerTransport:
                 await self._replace_client(client.clone_with_new_connections())
             client, sent_s = self._client, time.monotonic()
             response = await client.open(method, path, **request)
+        except aiohttp.ClientConnectionError:
+            # Another request may have replaced the client, and closed this request's connection.
+            if not client.session.closed or self._client.session.closed:
+                raise
+            client, sent_s = self._client, time.monotonic()
+            response = await client.open(method, path, **request)
         # An earlier request timed out on the old API client. If the new client got its response
         # quickly, the server is healthy and the old client's connections must be dead, so close
         # them. After a slow response, keep them, because the server is probably just overloaded.

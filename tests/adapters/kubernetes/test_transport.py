@@ -234,6 +234,24 @@ async def test_one_stalled_read_request_makes_the_client_close_all_its_dead_conn
     assert "responds only on new connections" in caplog.text
 
 
+async def test_a_read_is_resent_if_an_earlier_read_closes_its_dead_connection(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr(transport, "RESEND_AFTER_S", 1.0)
+
+    async def read(delay_s):
+        await asyncio.sleep(delay_s)
+        return (await cluster.get(LEASES, "a", namespace="n")).metadata.name
+
+    async with watched(tmp_path) as (link, cluster, _):
+        # Two concurrent requests leave two idle connections in the pool.
+        await asyncio.gather(read(0), read(0))
+        link.silence()
+        link.heal(forget=True)
+
+        assert await asyncio.gather(read(0), read(0.8)) == ["a", "a"]
+
+
 async def test_dead_watches_are_closed_after_a_network_partition_heals(tmp_path, monkeypatch):
     monkeypatch.setattr(transport, "RESEND_AFTER_S", 1.0)
 
