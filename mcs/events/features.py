@@ -64,6 +64,8 @@ class SchemaFeatures(NamedTuple):
             a team with a smaller share waits.
         gangs_reserve_first: Under fair sharing, gangs reserve before all but starving pods, and
             the older single pods of their namespace honor that reservation.
+        stable_owners_pass: The result of the owners' pass does not depend on which pods are parked,
+            even for groups and for pods with topology rules.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -108,6 +110,7 @@ class SchemaFeatures(NamedTuple):
     share_tolerance: Annotated[bool, 17]
     overridden_reservations: Annotated[bool, 17]
     gangs_reserve_first: Annotated[bool, 17]
+    stable_owners_pass: Annotated[bool, 18]
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

@@ -52,10 +52,10 @@ class SharedFleet(World):
                 placed.append(each)
         raise AssertionError(f"the scheduler keeps deciding: {events}")
 
-    def finish(self, *placed):
+    def finish(self, *placed, end=End.SUCCEEDED):
         for each in placed:
             self.running.remove(each)
-            gone = DelegateGone(placement=each.placement, namespace="", name="d", end=End.SUCCEEDED)
+            gone = DelegateGone(placement=each.placement, namespace="", name="d", end=end)
             self._report(each, gone)
             self.proxies(
                 each.source, ProxyGone(uid=each.uid, namespace=each.namespace, name=each.name)

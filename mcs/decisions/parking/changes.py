@@ -165,7 +165,11 @@ class ChangeTracker:
         for refusal in stale:
             lot.remove(refusal)
         lot.awake = {pods for pods in lot.awake if pods.orders}
-        # A group is evaluated as a whole, so all of its classes must be retried together.
+        self.wake_groups_of_awake_classes(state)
+
+    def wake_groups_of_awake_classes(self, state: State) -> None:
+        """Wake the other classes of each awake class's group, which is evaluated as a whole."""
+        lot = self.lot
         for pods in [each for each in lot.awake if each.key.group]:
             self.wake(lot.by_group.get(state.backlog.proxies[pods.orders[0][2]].group_key, ()))
 

@@ -69,9 +69,18 @@ class Wakeups:
         self._is_local = is_local
         self._tracker.quiet_version = None
         self._tracker.wake(self.lot.fragile)
+        if is_local and self._evaluator.features.stable_owners_pass:
+            self._wake_groups_that_can_end_local_pass()
         for pods in self.lot.awake:
             self._queue.add(pods)
         self._find_candidates()
+
+    def wake_unfinished_groups(self) -> None:
+        """Retry the parked members of each group that a pass has placed or skipped in part.
+
+        The other members can change why they wait, for example by choosing the group's cluster.
+        """
+        self._tracker.wake_groups_of_awake_classes(self._evaluator.state)
 
     def finish(self) -> None:
         """Record that every class has had the chance to use the changed nodes."""
@@ -147,10 +156,30 @@ class Wakeups:
             if 0 < cells <= self._wasted_evaluations * _CELLS_PER_EVALUATION:
                 self._dismiss_candidates()
 
+    def _wake_groups_that_can_end_local_pass(self) -> None:
+        """Wake the groups that may now fit in another cluster, if their source has pods to try.
+
+        Such a group can end the owners' pass for its source (see `OwnersPass.try_accept`). Skipping
+        it would let the source's later pods start, unlike in a scheduler without parked classes.
+        """
+        lot, columns = self.lot, self._evaluator.scores.columns
+        numbers = set(columns.place[[*self._tracker.rows]].tolist())
+        changed = {columns.clusters[number] for number in numbers}
+        slots = [
+            lot.slots[each]
+            for source in changed | {pods.key.source for pods in lot.awake}
+            if changed - {source}
+            for each in lot.by_source.get(source, ())
+            if each.is_for_whole_group
+        ]
+        if slots:
+            self._tracker.wake(self._select(np.array(slots, np.intp), is_local=False))
+
     def _find_candidates(self) -> None:
         self._candidates = set()
         if self._tracker.rows and self.lot.refusals:
-            self._set_candidates(self._select(np.flatnonzero(self.lot.table.is_used)))
+            slots = np.flatnonzero(self.lot.table.is_used)
+            self._set_candidates(self._select(slots, is_local=self._is_local))
 
     def _dismiss_candidates(self) -> None:
         """Cancel the retries of the parked classes that no longer fit on any changed node.
@@ -160,7 +189,7 @@ class Wakeups:
         self._wasted_evaluations = 0
         held, lot = self._evaluator.reserved.held.values(), self.lot
         slots = np.fromiter(map(lot.slots.__getitem__, self._candidates), np.intp)
-        kept = self._select(slots)
+        kept = self._select(slots, is_local=self._is_local)
         # Keep the classes that may be exempt from a reservation. A pod that ends soon may use
         # nodes that are still draining. A group member may use the nodes that are
         # reserved for its group, or for pods behind its first member.
@@ -192,7 +221,8 @@ class Wakeups:
         if not (ranks and refusals):
             return set()
         reserved.honor_reservations_ahead_of(None)
-        fitting = self._select(np.fromiter(map(self.lot.slots.__getitem__, refusals), np.intp))
+        slots = np.fromiter(map(self.lot.slots.__getitem__, refusals), np.intp)
+        fitting = self._select(slots, is_local=self._is_local)
         return {
             sibling
             for each in fitting
@@ -212,10 +242,10 @@ class Wakeups:
         for each in refusals:
             self._ranked.push(each.sort_key, each)
 
-    def _select(self, slots: Rows) -> set[Refusal]:
+    def _select(self, slots: Rows, *, is_local: bool) -> set[Refusal]:
         """Return the parked classes that may fit on a changed node, with their whole groups."""
         lot, rows = self.lot, np.fromiter(self._tracker.rows, np.intp)
-        slots = lot.table.select_fitting(self._evaluator, slots, rows, is_local=self._is_local)
+        slots = lot.table.select_fitting(self._evaluator, slots, rows, is_local=is_local)
         is_gang = lot.table.together[slots] > 0
         selected = set(lot.list_in_slots(slots[~is_gang]))
         groups = {each.group_key for each in selected}

@@ -83,6 +83,8 @@ class FairCycle(PlacementCycle):
         # evaluated depends on the cache of parked classes, which must not affect decisions.
         for key in groups.keys() - {proxies[uid].group_key for uid in self.placed}:
             del groups[key]
+        if self._state.features.stable_owners_pass:
+            self._wakeups.wake_unfinished_groups()
         self.evaluator.reserved.honor_reservations_ahead_of(None)
         self._order.rewind()
         self._queue.restart(self.placed)

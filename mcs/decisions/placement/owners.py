@@ -59,13 +59,21 @@ class OwnersPass:
         Return None if the pod is new, has failed in its source, or if the fleet has enough room for
         the whole queue. The scoring policy then decides as usual.
         """
-        evaluator = self._evaluator
         if proxy.source in pods.key.tried or not was_created_by(proxy, self._cutoff_s):
             return None
-        choices = (evaluator.choose(each, [proxy.source]) for each in evaluator.list_stages(pods))
-        if (choice := next(filter(None, choices), None)) is None:
+        if (choice := self._find_free_local_node(pods)) is None:
             return None
         return choice if self._is_room_scarce(pods) else None
+
+    def is_limited_to_remote(self, variant: EquivalenceClass, choice: NodeChoice) -> bool:
+        """Return whether a single pod got a remote node, and can use no free node of its source.
+
+        Its group or its topology rules can exclude a source that has room. Such a pod skips the
+        pass, and leaves that room to the source's later pods.
+        """
+        if choice.target == variant.key.source or not self._evaluator.features.stable_owners_pass:
+            return False
+        return self._find_free_local_node(variant) is None
 
     def try_accept(self, places: Sequence[tuple[EquivalenceClass, NodeChoice]]) -> bool:
         """Return whether a pod or group may take these nodes in the owners' pass.
@@ -83,6 +91,11 @@ class OwnersPass:
         ):
             self._finished_sources.add(source)
         return False
+
+    def _find_free_local_node(self, pods: EquivalenceClass) -> NodeChoice | None:
+        evaluator, source = self._evaluator, pods.key.source
+        choices = (evaluator.choose(each, [source]) for each in evaluator.list_stages(pods))
+        return next(filter(None, choices), None)
 
     def _count_local_room(self, pods: EquivalenceClass) -> int:
         number = self._evaluator.scores.columns.numbers.get(pods.key.source)

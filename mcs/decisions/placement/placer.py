@@ -104,7 +104,7 @@ class Placer:
         if self.owners is not None and choice.target != proxy.source:
             self.preemption.pop_victims(choice)
             choice = self.owners.choose_local_node(pods, proxy) or choice
-        return self._place(turn, proxy, choice)
+        return self._place(turn, proxy, pods, choice)
 
     def choose(self, pods: EquivalenceClass, proxy: Proxy) -> NodeChoice | None:
         """Choose a node for a pod, trying its variants from the most to the least restricted."""
@@ -151,7 +151,12 @@ class Placer:
             yield variants.get(stage, stage)
         yield from postponed
 
-    def _place(self, turn: Turn, proxy: Proxy, choice: NodeChoice) -> Attempt | None:
+    def _place(
+        self, turn: Turn, proxy: Proxy, variant: EquivalenceClass, choice: NodeChoice
+    ) -> Attempt | None:
+        if self.owners is not None and self.owners.is_limited_to_remote(variant, choice):
+            self.preemption.pop_victims(choice)
+            return Attempt({}, must_yield=True)
         is_restricted = self._shares.postponed or self.owners is not None
         if is_restricted and not self._may_go_now([(turn.pods, choice)]):
             self.preemption.pop_victims(choice)
@@ -208,7 +213,7 @@ class Placer:
         is_alone = not (refusal.is_silent or refusal.is_for_whole_group)
         if not is_alone or (choice := self.choose(variant, proxy)) is None:
             return Attempt({}, refusal)
-        attempt = self._place(turn, proxy, choice)
+        attempt = self._place(turn, proxy, variant, choice)
         if attempt and attempt.places and not (cluster or members.may_span_clusters):
             self.groups[key] = GangOutcome(group_cluster=choice.target)
         return attempt

@@ -2,6 +2,10 @@
 
 import pytest
 
+from mcs.decisions.cycle import decide
+from mcs.events.groups import Group
+from mcs.events.observations import End
+from mcs.projections.serialization import deserialize_state, serialize_state
 from tests.log_builder import node
 from tests.support.explanations import explanation_of
 from tests.support.shared_fleet import SharedFleet, build_nodes, count_by_source, count_by_team
@@ -65,3 +69,38 @@ def test_an_owners_old_pods_do_not_overtake_its_new_pods_of_a_higher_priority(is
     placed = {each.uid for each in fleet.settle()}
 
     assert placed.issuperset(high) or placed.isdisjoint(low)
+
+
+def test_a_pod_whose_group_runs_elsewhere_does_not_give_the_owners_room_to_guests():
+    fleet = SharedFleet(*build_nodes(1, 1))
+    fleet.submit("a/x", 2, group=Group(name="job", size=1))
+    fleet.settle()
+    (own,) = fleet.submit("a/x")
+    fleet.submit("b/x", 10, pinned_to="a")
+    fleet.tick(20)
+
+    for cluster in "a", "pool":
+        fleet.capacity(cluster, node("new", cpu=1000))
+
+    assert decide(fleet.state) == decide(deserialize_state(serialize_state(fleet.state)))
+    assert [each.uid for each in fleet.settle() if each.target == "a"] == [own]
+
+
+def test_a_parked_group_that_now_fits_elsewhere_has_the_same_effect_as_after_a_restart():
+    fleet, gang = SharedFleet(*build_nodes(1, 3), reserve_after_s=0), Group(name="job", size=3)
+    fleet.submit("a/x", 3, group=gang)
+    fleet.finish(*fleet.settle()[:2], end=End.FAILED)
+    fleet.submit("a/y", 2)
+    in_pool = fleet.settle()
+    # The source has room for the replacements, but they must join the third member.
+    fleet.capacity("a", *build_nodes(1, 2))
+    fleet.submit("a/x", 2, group=gang)
+    fleet.submit("b/x", 10, cores=8)
+    fleet.tick(20)
+    assert fleet.settle() == []
+
+    fleet.finish(*in_pool)
+    for team in "a/x", "b/x":
+        fleet.submit(team, cores=2, pinned_to="a")
+
+    assert decide(fleet.state) == decide(deserialize_state(serialize_state(fleet.state)))
