@@ -168,7 +168,7 @@ class ChangeTracker:
         self.wake_groups_of_awake_classes(state)
 
     def wake_groups_of_awake_classes(self, state: State) -> None:
-        """Wake the other classes of each awake class's group, which is evaluated as a whole."""
+        """Wake all classes of a group if one is awake, because a group is evaluated as a whole."""
         lot = self.lot
         for pods in [each for each in lot.awake if each.key.group]:
             self.wake(lot.by_group.get(state.backlog.proxies[pods.orders[0][2]].group_key, ()))

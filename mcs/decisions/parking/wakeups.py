@@ -76,9 +76,10 @@ class Wakeups:
         self._find_candidates()
 
     def wake_unfinished_groups(self) -> None:
-        """Retry the parked members of each group that a pass has placed or skipped in part.
+        """Retry a group's parked members if its other members still have a turn in this cycle.
 
-        The other members can change why they wait, for example by choosing the group's cluster.
+        Placing one member can tie the group to a cluster, which changes the waiting reasons of all
+        other members.
         """
         self._tracker.wake_groups_of_awake_classes(self._evaluator.state)
 

@@ -154,11 +154,8 @@ class Placer:
     def _place(
         self, turn: Turn, proxy: Proxy, variant: EquivalenceClass, choice: NodeChoice
     ) -> Attempt | None:
-        if self.owners is not None and self.owners.is_limited_to_remote(variant, choice):
-            self.preemption.pop_victims(choice)
-            return Attempt({}, must_yield=True)
         is_restricted = self._shares.postponed or self.owners is not None
-        if is_restricted and not self._may_go_now([(turn.pods, choice)]):
+        if is_restricted and not self._may_go_alone(turn.pods, variant, choice):
             self.preemption.pop_victims(choice)
             return Attempt({}, must_yield=True)
         if not self._budget.try_add_decision(self._builder.build(proxy, turn.pods, choice)):
@@ -166,6 +163,13 @@ class Placer:
         self._evaluator.book(turn.pods, choice)
         self._queue.enqueue_next_pod(turn)
         return Attempt({proxy.uid: choice})
+
+    def _may_go_alone(
+        self, pods: EquivalenceClass, variant: EquivalenceClass, choice: NodeChoice
+    ) -> bool:
+        if self.owners is not None and self.owners.is_limited_to_remote(variant, choice):
+            return False
+        return self._may_go_now([(pods, choice)])
 
     def _may_go_now(self, places: list[tuple[EquivalenceClass, NodeChoice]]) -> bool:
         if self.owners is not None:
