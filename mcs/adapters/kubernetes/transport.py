@@ -23,7 +23,7 @@ import time
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import aiohttp
 from multidict import CIMultiDict
@@ -46,6 +46,8 @@ REQUEST_TIMEOUT_S: Final = 35.0
 RESEND_AFTER_S: Final = 4.0
 # When the API server rejects the credentials, they are reloaded at most once in this interval.
 RELOAD_INTERVAL_S: Final = 5.0
+
+T = TypeVar("T")
 
 _logger = logging.getLogger(__name__)
 
@@ -74,6 +76,7 @@ class ApiServerTransport:
         # the old client, whose connections might be dead. It is cleared if a request on the old
         # client succeeds after all.
         self._suspect: ApiServerClient | None = None
+        self._closed_count = 0
         self._open_client = open_client
         self._renewing = asyncio.Lock()
         self._next_renewal = 0.0
@@ -117,18 +120,23 @@ class ApiServerTransport:
         """
         self._count(request_label)
         timeout = aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_S, sock_connect=CONNECT_S)
+        repeatable = repeatable or method == "GET"
+
+        async def fetch() -> tuple[aiohttp.ClientResponse, bytes]:
+            response = await self._open(
+                method,
+                path,
+                repeatable=repeatable,
+                timeout=timeout,
+                body=body,
+                content=content_type,
+                accept=accept,
+            )
+            return response, await response.read()
+
         try:
             async with self._request_slots:
-                response = await self._open(
-                    method,
-                    path,
-                    repeatable=repeatable or method == "GET",
-                    timeout=timeout,
-                    body=body,
-                    content=content_type,
-                    accept=accept,
-                )
-                data = await response.read()
+                response, data = await (self._repeat_if_closed(fetch) if repeatable else fetch())
         except (aiohttp.ClientError, OSError, BadSettings) as error:
             raise to_unreachable_error(error, request_label) from error
         if response.status >= 300:
@@ -150,7 +158,9 @@ class ApiServerTransport:
         timeout = aiohttp.ClientTimeout(sock_connect=CONNECT_S, sock_read=idle_timeout_s)
         try:
             async with asyncio.timeout(REQUEST_TIMEOUT_S):
-                response = await self._open("GET", path, repeatable=True, timeout=timeout)
+                response = await self._repeat_if_closed(
+                    lambda: self._open("GET", path, repeatable=True, timeout=timeout)
+                )
                 error_body = b"" if response.status == 200 else await response.read()
         except (aiohttp.ClientError, OSError, BadSettings) as error:
             raise to_unreachable_error(error, request_label) from error
@@ -206,6 +216,16 @@ class ApiServerTransport:
         verb, resource, _ = request_label.split(" ", 2)
         self.requests[f"{verb} {resource}"] += 1
 
+    async def _repeat_if_closed(self, request: Callable[[], Awaitable[T]]) -> T:
+        """Run a request, and repeat it if it fails after the transport has closed an old client."""
+        closed_count = self._closed_count
+        try:
+            return await request()
+        except aiohttp.ClientError:
+            if closed_count == self._closed_count or self._client.session.closed:
+                raise
+        return await request()
+
     async def _open(
         self, method: str, path: str, *, repeatable: bool, **request: Any
     ) -> aiohttp.ClientResponse:
@@ -239,12 +259,6 @@ class ApiServerTransport:
                 await self._replace_client(client.clone_with_new_connections())
             client, sent_s = self._client, time.monotonic()
             response = await client.open(method, path, **request)
-        except aiohttp.ClientConnectionError:
-            # Another request may have replaced the client, and closed this request's connection.
-            if not client.session.closed or self._client.session.closed:
-                raise
-            client, sent_s = self._client, time.monotonic()
-            response = await client.open(method, path, **request)
         # An earlier request timed out on the old API client. If the new client got its response
         # quickly, the server is healthy and the old client's connections must be dead, so close
         # them. After a slow response, keep them, because the server is probably just overloaded.
@@ -260,6 +274,7 @@ class ApiServerTransport:
                 "%s responds only on new connections, so the old connections are being closed",
                 self.url,
             )
+            self._closed_count += 1
             await suspect.close()
 
     async def _reload_credentials(self, rejected: ApiServerClient) -> None:
@@ -286,6 +301,7 @@ class ApiServerTransport:
         """
         oldest, self._retired, self._client = self._retired, self._client, successor
         if oldest is not None:
+            self._closed_count += 1
             await oldest.close()
 
 

@@ -252,6 +252,39 @@ async def test_a_read_is_resent_if_an_earlier_read_closes_its_dead_connection(
         assert await asyncio.gather(read(0), read(0.8)) == ["a", "a"]
 
 
+@pytest.mark.parametrize("has_started_body", [False, True])
+async def test_a_slow_read_is_resent_if_credential_reloads_close_its_connection(
+    tmp_path, monkeypatch, has_started_body
+):
+    monkeypatch.setattr(transport, "RELOAD_INTERVAL_S", 0.0)
+    started, finished = asyncio.Event(), asyncio.Event()
+
+    async def answer(request, body):
+        if request.headers["Authorization"] != f"Bearer {server.user['token']}":
+            return status(401, "Unauthorized", "Unauthorized")
+        if started.is_set():
+            return web.json_response(lease("a"))
+        response = web.StreamResponse()
+        if has_started_body:
+            await response.prepare(request)
+            await response.write(b"{")
+        started.set()
+        await finished.wait()
+        return response
+
+    server = FakeServer(tmp_path, answer, user={"token": "first"})
+    async with server.connected() as cluster:
+        slow = asyncio.create_task(cluster.get(LEASES, "a", namespace="n"))
+        slow.add_done_callback(lambda _: finished.set())
+        await started.wait()
+        for token in ("second", "third"):
+            server.user = {"token": token}
+            server.write_kubeconfig()
+            await cluster.get(LEASES, "b", namespace="n")
+
+        assert (await slow).metadata.name == "a"
+
+
 async def test_dead_watches_are_closed_after_a_network_partition_heals(tmp_path, monkeypatch):
     monkeypatch.setattr(transport, "RESEND_AFTER_S", 1.0)
 
