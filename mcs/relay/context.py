@@ -9,6 +9,7 @@ from typing import Any
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster, EventLog, TcpNetwork
 from mcs.relay.pods import PodDirectory
+from mcs.relay.replica_pods import ReplicaPods
 from mcs.runtime.informers.namespaces import NamespaceInformer
 from mcs.runtime.informers.shared_watches import WatchSharingClient
 from mcs.settings import RelaySettings
@@ -28,6 +29,7 @@ class RelayContext:
         tunnels: The connections to and from the relays of other clusters.
         network: The TCP connections to and from the pods of this cluster.
         pods: All pods in this cluster that have not ended.
+        replicas: The pods of this relay's Deployment.
         prerequisites: The relay becomes ready when all of these events are set.
     """
 
@@ -53,6 +55,7 @@ class RelayContext:
         self.clock = clock
         self.namespaces = NamespaceInformer(self.cluster, clock)
         self.pods = PodDirectory(self.cluster, self.keys, clock)
+        self.replicas = ReplicaPods(self.pods, settings.namespace)
         self.prerequisites: list[asyncio.Event] = [
             self.namespaces.synced,
             self.pods.synced,

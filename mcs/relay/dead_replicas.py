@@ -17,13 +17,11 @@ import contextlib
 import logging
 from typing import Final, NamedTuple
 
-from mcs.deployment.workloads import build_app_labels
 from mcs.errors import BadSettings, Unavailable
-from mcs.names import RELAY_APP, REPLICA_PORT
+from mcs.names import REPLICA_PORT
 from mcs.ports import DuplexConnection
 from mcs.relay.context import RelayContext
 from mcs.relay.fixed_answer import FixedAnswer
-from mcs.relay.pods import PodIdentity
 from mcs.tunnel.session import ABANDON_AFTER_S, TunnelSession
 
 GONE_TOPIC: Final = "replica-gone"
@@ -53,10 +51,7 @@ class ReplicaMonitor:
     def __init__(self, context: RelayContext) -> None:
         self._context = context
         self._own_address = context.tunnels.address.encode()
-        self._labels = build_app_labels(RELAY_APP).items()
-        self._ips_by_uid: dict[str, str] = {}
         self._sightings: dict[bytes, _Sighting] = {}
-        context.pods.subscribe(self._on_pod)
         context.tunnels.add_handler(GONE_TOPIC, self._answer)
 
     async def run(self) -> None:
@@ -78,14 +73,6 @@ class ReplicaMonitor:
                 }
                 await context.clock.sleep(REFRESH_INTERVAL_S)
 
-    def _on_pod(self, before: PodIdentity | None, after: PodIdentity | None) -> None:
-        if before is not None:
-            self._ips_by_uid.pop(before.uid, None)
-        if after is None or after.namespace != self._context.settings.namespace:
-            return
-        if after.addresses and self._labels <= after.labels.items():
-            self._ips_by_uid[after.uid] = after.addresses[0]
-
     async def _accept(self, connection: DuplexConnection, _ip: str) -> None:
         await connection.write(self._own_address)
 
@@ -102,7 +89,8 @@ class ReplicaMonitor:
         return all(running) and self._own_address in running and address not in running
 
     async def _read_all_addresses(self) -> list[bytes | None]:
-        return await asyncio.gather(*map(self._read_address, self._ips_by_uid.values()))
+        ips = self._context.replicas.list_primary_ips()
+        return await asyncio.gather(*map(self._read_address, ips))
 
     async def _read_address(self, ip: str) -> bytes | None:
         """Return the tunnel address at an IP, b"" if the relay is busy, or None if it is down."""

@@ -16,20 +16,16 @@ from typing import Final
 
 import msgspec
 
-from mcs.deployment.workloads import build_app_labels
 from mcs.errors import Refused, Unavailable
-from mcs.kubernetes.kinds import PODS, Pod
-from mcs.kubernetes.pod_phase import get_phase
-from mcs.names import RELAY_APP, STAND_IN_PORT, format_stand_in_namespace
+from mcs.names import STAND_IN_PORT, format_stand_in_namespace
 from mcs.networking.network_policies import IngressClient
-from mcs.networking.stand_ins import StandIn, StandInRoute, list_pod_addresses
+from mcs.networking.stand_ins import StandIn, StandInRoute
 from mcs.ports import DuplexConnection
 from mcs.relay.context import RelayContext
 from mcs.relay.delegate_ports import CONNECT_TOPIC, MAX_TESTED_PORTS, PodCheck, PodPortRequest
 from mcs.relay.pods import PodIdentity
 from mcs.relay.reachability_checks import CheckedPod, ReachabilityChecker
 from mcs.runtime.endless_tasks import EndlessTaskGroup
-from mcs.runtime.informers.informer import Informer
 from mcs.runtime.informers.stand_ins import StandInInformer
 from mcs.runtime.network_policies import NetworkPolicyAuthorizer
 from mcs.tunnel.splice import splice
@@ -62,10 +58,6 @@ class StandInListener:
         self._policies = NetworkPolicyAuthorizer(
             cluster, clock, context.namespaces, context.settings.namespace
         )
-        selector = ",".join(map("=".join, build_app_labels(RELAY_APP).items()))
-        self._relays = Informer(
-            cluster, PODS, clock, keep=self._get_relay_addresses, labels=selector
-        )
         self._checker = ReachabilityChecker(context.tunnels, clock)
         self._any_changed = asyncio.Event()
         # The event that wakes up the subscription of each stand-in, by uid.
@@ -76,18 +68,14 @@ class StandInListener:
     async def run(self) -> None:
         """Serve stand-ins until cancelled."""
         async with EndlessTaskGroup() as tasks:
-            caches = self._stand_ins, self._policies, self._relays
+            caches = self._stand_ins, self._policies
             for runnable in (*caches, self._checker):
                 tasks.create_task(runnable.run())
-            for cache in (*caches, self._context.namespaces):
+            for cache in (*caches, self._context.namespaces, self._context.pods):
                 await cache.synced.wait()
             async with self._context.network.listen(STAND_IN_PORT, self._accept):
                 self._listening.set()
                 await asyncio.Event().wait()
-
-    def _get_relay_addresses(self, pod: Pod) -> tuple[str, ...] | None:
-        is_relay = pod.metadata.namespace == self._context.settings.namespace
-        return list_pod_addresses(pod) if is_relay and not get_phase(pod).ended else None
 
     def _on_change(self, stand_in: StandIn) -> None:
         self._any_changed.set()
@@ -179,8 +167,7 @@ class StandInListener:
         await splice(client, pod)
 
     async def _is_allowed(self, greeting: _Greeting, route: StandInRoute) -> bool:
-        relays = self._relays.objects.get(self._context.settings.namespace, {}).values()
-        if any(greeting.client in addresses for addresses in relays):
+        if self._context.replicas.has_ip(greeting.client):
             # A relay connects on behalf of a remote pod, and has applied the policies to that pod.
             return True
         address, port, describe = greeting.client, greeting.port, self._policies.describe_pod
