@@ -1,11 +1,9 @@
 """`mcs install` and `mcs check` warn about add-ons, and their remedies end the warnings."""
 
-import asyncio
 import json
 
 import pytest
 
-from tools.cluster.fresh_clusters import FreshClusters
 from tools.polling import eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("containerd", "coredns")]
@@ -17,14 +15,6 @@ DEFAULT_DENY = {
     "metadata": {"name": "deny", "namespace": "ml"},
     "spec": {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]},
 }
-
-
-@pytest.fixture(scope="module")
-def clusters():
-    made = FreshClusters("c1", "c2", services=True)
-    asyncio.run(made.__aenter__())
-    yield made
-    asyncio.run(made.__aexit__(None, None, None))
 
 
 async def test_add_ons_cause_warnings_until_the_remedies_are_applied(clusters):

@@ -13,7 +13,6 @@ from mcs.settings import RelaySettings
 from mcs.tunnel.session import ABANDON_AFTER_S
 from tests.containers.served_pods import ECHO_PORT, build_pod, build_server, build_service
 from tests.install.recorded_settings import succeed
-from tools.cluster.fresh_clusters import FreshClusters
 from tools.polling import eventually
 
 pytestmark = [
@@ -25,14 +24,6 @@ pytestmark = [
 
 INSTALL = "mcs install kind-c1 kind-c2 --share-namespace default --replicas 2"
 RELAYS = "/api/v1/namespaces/mcs-system/pods?labelSelector=app.kubernetes.io/name%3Dmcs-relay"
-
-
-@pytest.fixture(scope="module")
-def clusters():
-    made = FreshClusters("c1", "c2", services=True)
-    asyncio.run(made.__aenter__())
-    yield made
-    asyncio.run(made.__aexit__(None, None, None))
 
 
 async def change_relays(clusters, *command):

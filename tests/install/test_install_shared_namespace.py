@@ -3,12 +3,9 @@
 All components run as pods with the manifests that users get. The tests build on each other.
 """
 
-import asyncio
-
 import pytest
 import yaml
 
-from tools.cluster.fresh_clusters import FreshClusters
 from tools.polling import eventually
 
 pytestmark = [
@@ -24,14 +21,6 @@ REMOTE = (
     "--annotations multicluster.admiralty.io/clustername=kind-c2"
 )
 TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount/token"
-
-
-@pytest.fixture(scope="module")
-def clusters():
-    made = FreshClusters("c1", "c2", services=True)
-    asyncio.run(made.__aenter__())
-    yield made
-    asyncio.run(made.__aexit__(None, None, None))
 
 
 async def succeed(clusters, command):
