@@ -15,9 +15,8 @@ MIB: Final = 1024 * 1024
 BURST_S: Final = 2.0
 # The burst size for a peer cluster. A longer burst at this high rate would delay scheduling.
 PEER_BURST_S: Final = 0.1
-# A tenant may have this many connections for each connection that is still free. One tenant can
-# thus take 80% of the limit, a second one 80% of the rest, and so on.
-TENANT_CONNECTIONS_PER_FREE: Final = 4
+# A tenant may use this percentage of the connections that the other tenants leave free.
+TENANT_LIMIT_PERCENT: Final = 80
 
 
 class TunnelLimits(msgspec.Struct, frozen=True, kw_only=True):
@@ -134,8 +133,9 @@ class ConnectionCount:
         free, usage = self._limit - self.total, self._tenants.get(tenant)
         if free <= 0:
             return f"{self.total} connections"
-        if tenant and usage and usage.connections >= TENANT_CONNECTIONS_PER_FREE * free:
-            return f"{usage.connections} connections of {tenant}"
+        used = usage.connections if tenant and usage else 0
+        if used and 100 * used >= TENANT_LIMIT_PERCENT * (used + free):
+            return f"{used} connections of {tenant}"
         return ""
 
 
