@@ -17,6 +17,7 @@ import msgspec
 from bench.tunnel_network import HOST
 from mcs.adapters.nats.credentials import NatsCredentials
 from mcs.adapters.nats.event_log import connect
+from mcs.adapters.nats.peer_tls import load_cluster_certificate
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.lifecycle import freeze_gc
 from mcs.adapters.process.sealing import HpkeEncryption
@@ -58,6 +59,7 @@ async def forward(settings: PeerSettings) -> None:
         sealing=HpkeEncryption(),
         clock=SystemClock(),
         draw_id=generate_id,
+        certificate=load_cluster_certificate(settings.credentials),
     )
     tunnels.add_handler("bench", lambda *_: network.connect(HOST, settings.server_port))
 

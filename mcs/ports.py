@@ -517,6 +517,33 @@ class Cipher(Protocol):
         """
 
 
+class TlsExchange(Protocol):
+    """One side of a mutual TLS handshake, whose messages the caller transports.
+
+    Attributes:
+        secret: A new secret that only the two sides know. Empty until the peer is authenticated.
+    """
+
+    secret: bytes
+
+    def advance(self, received: bytes) -> bytes:
+        """Process the peer's bytes, and return the bytes to send.
+
+        Raises:
+            BadSeal: The bytes are invalid, or the peer lacks a valid certificate of its cluster.
+        """
+
+
+class ClusterCertificate(Protocol):
+    """The certificate with which a process proves its cluster's identity to other clusters."""
+
+    def can_serve(self) -> bool:
+        """Return whether the current certificate is valid for a TLS server, too."""
+
+    def start_exchange(self, peer_cluster: str, *, is_server: bool) -> TlsExchange:
+        """Start a handshake that accepts only a certificate of `peer_cluster`."""
+
+
 class Sealing(Protocol):
     """Public-key encryption between agents.
 

@@ -135,6 +135,15 @@ def get_alternative_names(certificate: x509.Certificate) -> x509.SubjectAlternat
         return x509.SubjectAlternativeName([])
 
 
+def allows_server_auth(certificate: x509.Certificate) -> bool:
+    """Return whether the extended key usages of a certificate include `SERVER_AUTH`."""
+    try:
+        usages = certificate.extensions.get_extension_for_class(x509.ExtendedKeyUsage)
+    except x509.ExtensionNotFound:
+        return False
+    return SERVER_AUTH in usages.value
+
+
 def is_issued_by(certificate: x509.Certificate, ca: x509.Certificate) -> bool:
     """Return whether the certificate was signed by the given CA."""
     try:

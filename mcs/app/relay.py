@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import socket
 
 from prometheus_client import CollectorRegistry
 
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.nats.event_log import JetStream
+from mcs.adapters.nats.peer_tls import CertificateFiles, load_cluster_certificate
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.lifecycle import freeze_gc
 from mcs.adapters.process.metrics import instrument_api_client, register_controller_metrics
 from mcs.adapters.process.sealing import HpkeEncryption
 from mcs.adapters.tcp import SystemTcpNetwork
-from mcs.app.log_source import LogSource, register_certificate_metric, wait_for_log
+from mcs.app.log_source import LogSource, find_nats_login, register_certificate_metric, wait_for_log
 from mcs.app.process import ProcessSettings, generate_id, serve_metrics
 from mcs.relay.context import RelayContext
 from mcs.relay.relay import Relay
@@ -24,6 +26,8 @@ from mcs.runtime.workqueue import QUEUES
 from mcs.settings import RELAY, RelaySettings
 from mcs.tunnel.limits import TunnelLimits
 from mcs.tunnel.tunnels import Tunnels
+
+_logger = logging.getLogger(__name__)
 
 
 async def run_relay(
@@ -63,6 +67,7 @@ async def run_relay(
             clock=clock,
             draw_id=generate_id,
             limits=limits,
+            certificate=_load_certificate(source),
         )
         relay = Relay(
             RelayContext(
@@ -76,6 +81,19 @@ async def run_relay(
             )
         )
         await _run_until_cancelled(relay)
+
+
+def _load_certificate(source: LogSource) -> CertificateFiles | None:
+    certificate = load_cluster_certificate(find_nats_login(source)[1])
+    if certificate is None or not certificate.can_serve():
+        _logger.warning(
+            "this relay does not require TLS from other relays, so an administrator of NATS could "
+            "read its traffic: %s",
+            "upgrade all relays, run `mcs nats renew`, and apply the new Secrets"
+            if certificate
+            else "use credentials from `mcs nats init`",
+        )
+    return certificate
 
 
 async def _run_until_cancelled(relay: Relay) -> None:

@@ -140,8 +140,17 @@ def remove(*, nats_dir: str, role: str, names: tuple[str, ...]) -> None:
 )
 @nats_dir_option
 def renew(*, nats_dir: str) -> None:
-    """Renew the certificates that are past two thirds of their lifetime."""
-    update_credentials_folder(open_existing_credentials_folder(nats_dir))
+    """Renew the certificates that are past two thirds of their lifetime.
+
+    A cluster's certificate is also renewed if it predates TLS between relays.
+    """
+    folder = open_existing_credentials_folder(nats_dir)
+    if folder.list_clusters_without_relay_tls():
+        print_warning(
+            "with the new certificates, relays require TLS from each other: upgrade the relays of "
+            "all clusters before you apply the certificates"
+        )
+    update_credentials_folder(folder, enable_relay_tls=True)
 
 
 @nats.command(name="list", epilog=format_help_epilog(("mcs nats list", "")))

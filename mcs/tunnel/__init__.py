@@ -2,6 +2,7 @@
 
     tunnels       `Tunnels`, which opens and accepts connections
     handshake     The key exchange that starts a session between two processes
+    tls_steps     The mutual TLS handshake between relays
     session       The connections that share one session
     link          Encryption, ordering and retransmission of a session's frames
     connection    One connection, with its flow control

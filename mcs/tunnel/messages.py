@@ -25,11 +25,27 @@ MAX_RECORDS: Final = 2048
 """The maximum number of records in a frame."""
 
 _Number = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
+_TlsData = Annotated[bytes, msgspec.Meta(max_length=32 * 1024)]
 _Address = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{16}\Z")]
 
 
 class ProtocolViolation(McsError):
     """The peer sent a message that the tunnel protocol forbids, which ends its session."""
+
+
+class TlsRole(IntEnum):
+    """The side that a process takes in a TLS handshake."""
+
+    NONE = 0
+    CLIENT = 1
+    SERVER = 2
+
+
+class TlsStep(msgspec.Struct, frozen=True, array_like=True):
+    """A request that continues the TLS handshake of the responder's `session`."""
+
+    session: _Number
+    data: _TlsData
 
 
 class Greeting(msgspec.Struct, frozen=True, array_like=True):
@@ -43,6 +59,8 @@ class Greeting(msgspec.Struct, frozen=True, array_like=True):
         key: The public key of a requesting process whose key is not in the log.
         known: The addresses of the replicas with which the requester already has a session. These
             replicas respond late, so that another replica can respond first.
+        tls_role: The sender's `TlsRole`. In a request, `SERVER` demands TLS and `CLIENT` offers it.
+        tls_data: The first TLS message, if the responder is the client.
     """
 
     address: _Address
@@ -50,6 +68,8 @@ class Greeting(msgspec.Struct, frozen=True, array_like=True):
     secret: Annotated[bytes, msgspec.Meta(max_length=256)]
     key: Annotated[str, msgspec.Meta(max_length=256)] = ""
     known: Annotated[tuple[_Address, ...], msgspec.Meta(max_length=256)] = ()
+    tls_role: int = TlsRole.NONE
+    tls_data: _TlsData = b""
 
 
 class RecordKind(IntEnum):

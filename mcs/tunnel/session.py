@@ -54,9 +54,10 @@ class TunnelSession:
             the end that opens the connections.
         is_peer_replaced: Returns whether another process now acts for the peer cluster. It is None
             if that cannot be known.
+        must_retire: Returns whether new connections must use another session from now on.
 
     Attributes:
-        is_retired: Whether the peer process is shutting down, and accepts no new connections.
+        is_retired: Whether the session gets no new connections, as when the peer is shutting down.
         end_reason: Why the session has ended, or an empty string.
     """
 
@@ -70,6 +71,7 @@ class TunnelSession:
         publish: Callable[[bytes], Awaitable[None]],
         on_open: Callable[[TunnelSession, Record], None] | None,
         is_peer_replaced: Callable[[], Awaitable[bool]] | None,
+        must_retire: Callable[[], bool],
     ) -> None:
         self.budget = budget
         self.peer_address = peer_address
@@ -81,6 +83,7 @@ class TunnelSession:
         self._publish = publish
         self._on_open = on_open
         self._is_peer_replaced = is_peer_replaced
+        self._must_retire = must_retire
         self._connections: dict[int, TunnelConnection] = {}
         self._last_id = 0
         # The connections with records to send, which take turns.
@@ -194,6 +197,7 @@ class TunnelSession:
             self._wake.set()
             for connection in self._connections.values():
                 connection.release_unused()
+            self.is_retired |= self._must_retire()
             unused_s = self._clock.monotonic() - self._used_s
             is_unwanted = self.is_retired or (self.is_outgoing and unused_s > IDLE_AFTER_S)
             # Every replica responds to a handshake, but the peer uses only the first response.

@@ -1,9 +1,10 @@
 """Opening and accepting connections between clusters.
 
-A process uses two NATS subjects, which the accounts of all clusters already permit:
+A process uses these NATS subjects, which the accounts of all clusters already permit:
 
-    mcs.ctl.<to>.<from>.tunnel-<service>              handshakes, which every replica receives
-    mcs.ctl.<to>.<from>.tunnel-<service>-<address>    the frames for one process
+    mcs.ctl.<to>.<from>.tunnel-<service>                  greetings, which every replica receives
+    mcs.ctl.<to>.<from>.tunnel-<service>-<address>-tls    the TLS handshakes of one process
+    mcs.ctl.<to>.<from>.tunnel-<service>-<address>        the frames for one process
 """
 
 from __future__ import annotations
@@ -20,10 +21,10 @@ from typing import Any, Final
 
 from mcs.errors import LogError, NoAnswer, Refused, Unavailable
 from mcs.events import subjects
-from mcs.ports import Clock, DuplexConnection, MessageBus, Sealing
+from mcs.ports import Clock, ClusterCertificate, DuplexConnection, MessageBus, Sealing
 from mcs.runtime.counters import COUNTERS
 from mcs.tunnel.connection import ReplicaDraining, TunnelConnection
-from mcs.tunnel.handshake import AgreedSession, Handshaker, KeyFinder
+from mcs.tunnel.handshake import AgreedSession, Handshaker, KeyFinder, build_step_subject
 from mcs.tunnel.limits import PeerBudget, TrafficMeter, TunnelLimits
 from mcs.tunnel.link import ReliableLink
 from mcs.tunnel.messages import HEADER, MAX_REQUEST_BYTES, Record, RecordKind
@@ -66,6 +67,7 @@ class Tunnels:
         limits: The limits for each peer cluster.
         find_key: Returns a cluster's published public key. If it is given, only the process that
             owns this key can act for the cluster.
+        certificate: The certificate for mutual TLS with other clusters.
 
     Attributes:
         address: The random name by which peers distinguish this process from other replicas.
@@ -82,6 +84,7 @@ class Tunnels:
         draw_id: Callable[[], str],
         limits: TunnelLimits = TunnelLimits(),  # noqa: B008 (frozen)
         find_key: KeyFinder | None = None,
+        certificate: ClusterCertificate | None = None,
     ) -> None:
         self._cluster = cluster
         self._service = service
@@ -91,7 +94,7 @@ class Tunnels:
         self._find_key = find_key
         unique = draw_id().encode() + sealing.generate_secret()
         self.address = hashlib.sha256(unique).hexdigest()[:16]
-        self._handshaker = Handshaker(self.address, bus, sealing, find_key)
+        self._handshaker = Handshaker(self.address, bus, sealing, find_key, certificate)
         self._handlers: dict[str, ConnectionHandler] = {}
         self._budgets: dict[str, PeerBudget] = {}
         # The sessions by peer cluster and id.
@@ -185,6 +188,10 @@ class Tunnels:
             stack.push_async_callback(
                 await self._subscribe(lambda: self._bus.subscribe(frames, self._receive))
             )
+            if self._handshaker.tls.get_offered_role():
+                steps = build_step_subject(handshakes, self.address)
+                answer = functools.partial(self._bus.answer, steps, self._handshaker.answer_step)
+                stack.push_async_callback(await self._subscribe(answer))
             stack.push_async_callback(self._stop)
             self._running.set()
             stop_handshakes = await self._subscribe(
@@ -264,7 +271,7 @@ class Tunnels:
                 agreed = await self._handshaker.request(
                     cluster, subject, id, RESPONSE_TIMEOUT_S, known
                 )
-                if agreed.peer.address in known:
+                if agreed is None:
                     break
                 self._start_session(cluster, id, agreed, is_outgoing=True)
         await self._clock.sleep(DISCOVERY_INTERVAL_S)
@@ -289,6 +296,7 @@ class Tunnels:
                         failure = error
                         await self._clock.sleep(RETRY_S)
                     else:
+                        assert agreed is not None, "the request names no known replica"
                         await self._running.wait()
                         self._start_session(cluster, id, agreed, is_outgoing=True)
                 return session
@@ -320,14 +328,17 @@ class Tunnels:
 
     async def _respond_to_handshake(self, subject: str, request: bytes) -> bytes:
         cluster, id = subjects.get_request_sender(subject), next(self._session_ids)
-        agreed, response = await self._handshaker.respond(subject, request, id)
-        if not self._running.is_set():
-            raise Refused("the tunnel has stopped")
-        if self.address in agreed.peer.known:
+
+        def start(agreed: AgreedSession) -> None:
+            if not self._running.is_set():
+                raise Refused("the tunnel has stopped")
+            if self.address not in agreed.peer.known:
+                self._start_session(cluster, id, agreed, is_outgoing=False)
+
+        peer, response = await self._handshaker.respond(subject, request, id, start)
+        if self.address in peer.known:
             # The requester discards this response, which only shows that no other replica is left.
             await self._clock.sleep(KNOWN_REPLICA_DELAY_S)
-        else:
-            self._start_session(cluster, id, agreed, is_outgoing=False)
         return response
 
     def _start_session(
@@ -347,6 +358,7 @@ class Tunnels:
             on_open=None if is_outgoing else self._accept,
             is_peer_replaced=self._find_key
             and functools.partial(_has_key_changed, self._find_key, cluster, agreed.peer_key),
+            must_retire=lambda: not agreed.has_tls and self._handshaker.tls.is_required(),
         )
         task = _start_task(session.run(), self._session_tasks)
         task.add_done_callback(lambda _: self._sessions[cluster].pop(id))
@@ -379,7 +391,7 @@ class Tunnels:
         """Refuse a connection that a peer opens, or start its handler."""
         budget = session.budget
         topic = opening.data[: opening.number].decode(errors="replace")
-        if self._draining.is_set():
+        if self._draining.is_set() or session.is_retired:
             session.reject(opening, RecordKind.REDIRECT)
         elif topic == _PROBE_TOPIC:
             session.reject(opening, RecordKind.REFUSE)

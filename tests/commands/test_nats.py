@@ -13,6 +13,7 @@ from mcs.adapters.nats.event_log import connect
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import BadSettings
 from mcs.testing.nats_server import NatsServer
+from tests.support.cluster_certificates import create_folder
 
 C1, C3 = NatsMember(NatsRole.CLUSTER, "c1"), NatsMember(NatsRole.CLUSTER, "c3")
 # Python 3.11 leaks a connection that is established while nats-py is cancelling the attempt.
@@ -278,3 +279,17 @@ def test_init_keeps_the_host_or_the_port_that_it_does_not_name(run, folder, offl
     run("nats", "init", "c1", "--host", "fd00::7")
 
     assert folder.url == "tls://[fd00::7]:443"
+
+
+@pytest.mark.parametrize("age_days", [0, 300])
+def test_only_renew_switches_an_older_federation_to_tls_between_relays(run, tmp_path, age_days):
+    folder = create_folder(tmp_path / "older", client_only=["c1", "c2", "c3"], age_days=age_days)
+    option = f"--nats-dir={folder.path}"
+
+    run("nats", "add", "c4", option)
+    assert len(folder.list_clusters_without_relay_tls()) == 4
+
+    assert "upgrade the relays of all clusters" in run("nats", "renew", option)[2]
+    run("nats", "add", "c5", option)
+    assert (len(folder.list_clusters()), folder.list_clusters_without_relay_tls()) == (5, [])
+    assert "Nothing to change" in run("nats", "renew", option)[1]

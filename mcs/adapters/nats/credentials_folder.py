@@ -38,6 +38,7 @@ from mcs.adapters.certificates import (
     CLIENT_AUTH,
     SERVER_AUTH,
     KeyPair,
+    allows_server_auth,
     build_subject,
     create_ca,
     get_alternative_names,
@@ -211,6 +212,14 @@ class CredentialsFolder:
         """Return the names of the clusters that have credentials."""
         return [each.name for each in self.list_members() if each.role is NatsRole.CLUSTER]
 
+    def list_clusters_without_relay_tls(self) -> list[NatsMember]:
+        """Return the clusters whose older certificates do not make their relays require TLS."""
+        return [
+            member
+            for member, certificate in self.list_members().items()
+            if member.role is NatsRole.CLUSTER and not allows_server_auth(certificate)
+        ]
+
     def list_server_hosts(self) -> list[str]:
         """Return the host names and IP addresses in the NATS server's certificate.
 
@@ -232,6 +241,7 @@ class CredentialsFolder:
         remove: Iterable[NatsMember] = (),
         server_hosts: Sequence[str] = (),
         port: int = PORT,
+        enable_relay_tls: bool = False,
     ) -> CredentialsUpdateSummary:
         """Add and remove NATS users, renew due certificates, and rewrite the server's files.
 
@@ -244,18 +254,14 @@ class CredentialsFolder:
             server_hosts: The DNS names and IP addresses of the server. Members connect to the first
                 one. If this is empty, the current hosts and URL are kept.
             port: The port at which members reach the server.
+            enable_relay_tls: Whether to renew the clusters in `list_clusters_without_relay_tls`.
 
         Raises:
             BadName: A member's name is not a valid cluster name.
             BadSettings: The folder is not writable or contains unrelated files, the CA key is
                 missing, or a host is neither a DNS name nor an IP address.
         """
-        added = [
-            NatsMember(requested.role, parse_cluster_name(requested.name)) for requested in add
-        ]
-        unwanted = [
-            NatsMember(requested.role, parse_cluster_name(requested.name)) for requested in remove
-        ]
+        added, unwanted = _validate_members(add), _validate_members(remove)
         names = [_validate_host(name) for name in server_hosts]
         with _translate_os_errors(self.path):
             self._check_owner()
@@ -265,14 +271,7 @@ class CredentialsFolder:
             for member in removed:
                 _remove_generated_files(self.get_member_path(member))
             renewed = self._update_server(ca, names, port, now)
-            members = self.list_members()
-            issued = [
-                member
-                for member in sorted({*members, *added})
-                if not _can_keep(self.get_member_path(member), members.get(member), ca, now)
-            ]
-            for member in issued:
-                self._issue(member, ca, now)
+            issued = self._update_members(added, ca, now, enable_relay_tls=enable_relay_tls)
             configured = self._write_derived_files()
         return CredentialsUpdateSummary(
             issued=tuple(issued),
@@ -412,7 +411,26 @@ class CredentialsFolder:
         _write_pair(self.server, pair, ca)
         return True
 
-    def _issue(self, member: NatsMember, ca: KeyPair, now: dt.datetime) -> None:
+    def _update_members(
+        self, added: list[NatsMember], ca: KeyPair, now: dt.datetime, *, enable_relay_tls: bool
+    ) -> list[NatsMember]:
+        """Issue the certificates that are missing or due, and return their members."""
+        members, without_tls = self.list_members(), self.list_clusters_without_relay_tls()
+        # A relay that requires TLS refuses the relays of older versions, which still run during an
+        # upgrade. A federation therefore switches only on request, and never switches back.
+        is_older_federation = bool(without_tls) and len(without_tls) == len(self.list_clusters())
+        has_tls = enable_relay_tls or not is_older_federation
+        issued = [
+            member
+            for member in sorted({*members, *added})
+            if (enable_relay_tls and member in without_tls)
+            or not _can_keep(self.get_member_path(member), members.get(member), ca, now)
+        ]
+        for member in issued:
+            self._issue(member, ca, now, can_serve=has_tls and member.role is NatsRole.CLUSTER)
+        return issued
+
+    def _issue(self, member: NatsMember, ca: KeyPair, now: dt.datetime, *, can_serve: bool) -> None:
         directory, old = self.get_member_path(member), self.list_members().get(member)
         # Each certificate names a NATS user, and the user name includes a random ID. Keep the ID
         # when renewing a certificate. Generate a new ID when adding a user, so that the old
@@ -424,7 +442,7 @@ class CredentialsFolder:
             build_subject(member.name),
             now,
             CERTIFICATE_LIFETIME,
-            usages=[CLIENT_AUTH],
+            usages=[CLIENT_AUTH, SERVER_AUTH] if can_serve else [CLIENT_AUTH],
             names=[x509.DNSName(user)],
         )
         _write_pair(directory, pair, ca)
@@ -541,6 +559,10 @@ def _translate_os_errors(path: Path) -> Iterator[None]:
         yield
     except OSError as error:
         raise BadSettings(f"cannot use the folder {path}: {error}") from error
+
+
+def _validate_members(members: Iterable[NatsMember]) -> list[NatsMember]:
+    return [NatsMember(each.role, parse_cluster_name(each.name)) for each in members]
 
 
 def _validate_host(text: str) -> str:
