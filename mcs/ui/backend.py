@@ -174,7 +174,8 @@ class _Backend:
             await self.updates.watched.wait()
             while not changed.is_set() and self._get_log_status(cache) == status:
                 with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(changed.wait(), _POLL_S)
+                    async with asyncio.timeout(_POLL_S):
+                        await changed.wait()
 
     def _get_log_status(self, cache: LogCache) -> LogReadStatus:
         missing = self._problem or (
