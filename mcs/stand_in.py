@@ -8,7 +8,8 @@ Each connection to the relay starts with one line of JSON:
 
 - `{"uid": ...}` subscribes to instructions. The relay sends `{"ports": [...], "problem": "..."}`
   after each change and at least every few seconds. An empty problem means that the pod is
-  reachable. An instruction without ports leaves the ports unchanged.
+  reachable. An instruction without ports leaves the ports unchanged. An instruction has
+  `"needed": true` while the proxy shows the address of this stand-in.
 - `{"uid": ..., "port": ..., "client": ...}` is followed by the bytes of a client's connection.
 
 Stand-ins keep running while mcs is upgraded, so every later relay must understand these lines.
@@ -40,9 +41,10 @@ MAX_RETRY_S: Final = 2.0
 # After the end of a subscription, the stand-in tries this long to reach another replica of the
 # relay before it reports a problem. The Service can still lead to the stopped replica for a moment.
 FAILOVER_S: Final = 3.0
-# After SIGTERM, the stand-in exits when it has had no connection for this long. Clients keep
-# arriving until the agent has started a replacement and the Services have its address.
+# After SIGTERM, the stand-in keeps serving until its replacement has taken over. It then exits when
+# it has had no connection for `IDLE_EXIT_S`, or after `DRAIN_S` at the latest.
 IDLE_EXIT_S: Final = 10.0
+DRAIN_S: Final = 30.0
 _CHUNK_BYTES: Final = 64 * 1024
 _KEEPALIVE_S: Final = 30
 _RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
@@ -72,20 +74,22 @@ class StandInServer:
         self._connections = set[asyncio.Task[None]]()
         self._last_closed_s = 0.0
         self._logged = ""
+        self._unneeded = asyncio.Event()
+        self._unneeded.set()
         # Whether the current subscription has delivered the ports.
         self._was_instructed = False
 
     async def run(self, stopping: asyncio.Event) -> None:
         """Forward connections until `stopping` is set and the clients have left."""
-        loop = asyncio.get_running_loop()
         following = asyncio.create_task(self._follow_relay())
         try:
             await stopping.wait()
-            self._last_closed_s = loop.time()
-            while (left_s := self._last_closed_s + IDLE_EXIT_S - loop.time()) > 0:
-                await asyncio.sleep(left_s)
-                if self._connections:
-                    await asyncio.wait(self._connections)
+            while True:
+                await self._unneeded.wait()
+                await self._drain()
+                # The relay's last instruction may have been older than the signal.
+                if self._unneeded.is_set():
+                    break
         finally:
             for port in [*self._listeners]:
                 self._stop_listening(port)
@@ -93,6 +97,16 @@ class StandInServer:
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _drain(self) -> None:
+        loop = asyncio.get_running_loop()
+        self._last_closed_s = loop.time()
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(DRAIN_S):
+                while (left_s := self._last_closed_s + IDLE_EXIT_S - loop.time()) > 0:
+                    await asyncio.sleep(left_s)
+                    if self._connections:
+                        await asyncio.wait(self._connections)
 
     async def _follow_relay(self) -> None:
         """Stay subscribed to the relay. The ports stay open while the relay is unreachable."""
@@ -108,6 +122,8 @@ class StandInServer:
                 retry_s, failover_until_s = FIRST_RETRY_S, loop.time() + FAILOVER_S
             elif loop.time() >= failover_until_s:
                 retry_s = min(2 * retry_s, MAX_RETRY_S)
+                # Without a relay, the stand-in is useless and must not delay a node drain.
+                self._unneeded.set()
                 if cause:
                     self._report_unreachable_relay(cause)
             await asyncio.sleep(retry_s)
@@ -127,10 +143,14 @@ class StandInServer:
             if peer := writer.get_extra_info("peername"):
                 self._relay_address = peer[0]
             writer.write(_encode_line(uid=self._uid))
-            while line := await asyncio.wait_for(reader.readline(), SILENCE_S):
+            while line := await _read_instruction(reader):
                 instruction = json.loads(line)
                 ports = instruction.get("ports")
                 self._was_instructed |= ports is not None
+                if instruction.get("needed"):
+                    self._unneeded.clear()
+                else:
+                    self._unneeded.set()
                 problem = "" if ports is None else self._open_ports(ports)
                 self._report(problem or instruction.get("problem", ""))
 
@@ -223,6 +243,12 @@ class StandInServer:
             pass
         finally:
             self._last_closed_s = loop.time()
+
+
+async def _read_instruction(reader: asyncio.StreamReader) -> bytes:
+    # In Python 3.11, `asyncio.wait_for` ignores a cancellation that coincides with the result.
+    async with asyncio.timeout(SILENCE_S):
+        return await reader.readline()
 
 
 def _configure(connection: socket.socket) -> socket.socket:

@@ -34,10 +34,12 @@ class FakeRelay:
         queue = self.connections if "port" in greeting else self.subscriptions
         queue.put_nowait((greeting, reader, writer))
 
-    async def instruct(self, ports, problem=""):
+    async def instruct(self, ports, problem="", **more):
         if self.subscription is None:
             *_, self.subscription = await self.subscriptions.get()
-        self.subscription.write(json.dumps({"ports": ports, "problem": problem}).encode() + b"\n")
+        self.subscription.write(
+            json.dumps({"ports": ports, "problem": problem, **more}).encode() + b"\n"
+        )
         await eventually(lambda: is_open(self.readiness_port) != bool(problem))
 
     async def connect_client(self):
@@ -175,6 +177,41 @@ async def test_a_stopping_stand_in_accepts_connections_and_waits_for_their_end(m
             writer.write_eof()
 
         await relay.stand_in
+
+
+@pytest.mark.parametrize("end", ["replacement", "lost relay"])
+async def test_a_stopping_stand_in_serves_for_as_long_as_it_is_needed(monkeypatch, end):
+    for name in "IDLE_EXIT_S", "DRAIN_S", "FAILOVER_S":
+        monkeypatch.setattr(stand_in, name, 0.05)
+    async with run_stand_in() as relay:
+        # The change of the readiness shows that an instruction has arrived.
+        await relay.instruct(relay.ports, "a problem")
+        await relay.instruct(relay.ports, needed=True)
+        relay.stopping.set()
+        await asyncio.wait([relay.stand_in], timeout=0.3)
+        (reader, _), _ = await relay.connect_client()
+
+        if end == "replacement":
+            await relay.instruct(relay.ports)
+        else:
+            relay.server.close()
+            reset(relay.subscription)
+
+        await relay.stand_in
+        with pytest.raises(ConnectionResetError):
+            await reader.read()
+
+
+@pytest.mark.parametrize("iterations", range(6))
+async def test_a_stand_in_exits_even_if_an_instruction_arrives_at_that_moment(iterations):
+    async with run_stand_in() as relay:
+        relay.subscription.write(b"{}\n")
+        for _ in range(iterations):
+            await asyncio.sleep(0)
+
+        relay.stand_in.cancel()
+
+        await eventually(relay.stand_in.done, timeout_s=10)
 
 
 async def test_the_command_of_the_manifest_runs_and_a_killed_stand_in_resets_its_connections():

@@ -12,6 +12,7 @@ from mcs.deployment.protection import (
 )
 from mcs.deployment.rbac import build_account_subject, build_role_with_binding, build_rule
 from mcs.deployment.relay_permissions import RELAY_PERMISSIONS
+from mcs.deployment.stand_in_priority import build_stand_in_priority_objects
 from mcs.deployment.workloads import (
     DeploymentSettings,
     build_deployment,
@@ -41,6 +42,7 @@ def build_relay_objects(
     for_stand_ins = [
         build_restricted_namespace(format_stand_in_namespace(namespace)),
         build_stand_in_network_policy(settings),
+        *build_stand_in_priority_objects(format_stand_in_namespace(namespace)),
         build_service(RELAY_APP, namespace, {"stand-ins": (STAND_IN_PORT, STAND_IN_PORT)}),
     ]
     deployment = build_deployment(RELAY_APP, settings, "relay", environment, None)

@@ -26,6 +26,7 @@ from mcs.kubernetes.pods.scale_down import SAFE_TO_EVICT
 from mcs.names import EXCLUDE_FROM_BACKUP, RELAY_APP, STAND_IN_PORT, Keys, format_stand_in_namespace
 
 STAND_IN_APP: Final = "mcs-stand-in"
+STAND_IN_PRIORITY_CLASS: Final = "mcs-stand-in"
 STAND_IN_CONTAINER: Final = "stand-in"
 # A stand-in opts out of service meshes, because their proxies would hide the client's address.
 STAND_IN_LABELS: Final = {
@@ -46,6 +47,9 @@ MAX_PORT: Final = 65535
 # A stand-in on a failed node is replaced after this time, instead of the usual five minutes.
 _NODE_FAILURE_TOLERATION_S: Final = 5
 _NODE_FAILURE_TAINTS: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+# An evicted stand-in waits up to this long for its replacement, which may need a new node.
+_GRACE_PERIOD_S: Final = 600
+_REQUESTS: Final = {"cpu": "50m", "memory": "16Mi"}
 _STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing")
 # The name also becomes the host name, which has at most 63 characters.
 _NAME_PREFIX_LENGTH: Final = 45
@@ -82,6 +86,7 @@ class StandIn(NamedTuple):
         addresses: One IP address for each IP family. Empty before the start and after the end.
         is_ready: Whether the stand-in listens, and the relays can reach the remote pod.
         waiting_reason: Why Kubernetes cannot start the container, if it has reported a reason.
+        lacks_room: Whether kube-scheduler reports that its requests do not fit on a node.
     """
 
     name: str
@@ -93,6 +98,7 @@ class StandIn(NamedTuple):
     is_terminating: bool
     has_ended: bool
     waiting_reason: str
+    lacks_room: bool
 
 
 class StandInChoice(NamedTuple):
@@ -209,6 +215,8 @@ def build_stand_in_manifest(
     mcs_namespace: str,
     namespace_uid: str,
     relay_spec: Json | None = None,
+    has_requests: bool = True,
+    has_priority: bool = False,
 ) -> Json:
     """Build the manifest of a stand-in pod, which meets the Pod Security level `restricted`.
 
@@ -221,6 +229,8 @@ def build_stand_in_manifest(
         mcs_namespace: The namespace of the relay.
         namespace_uid: The uid of the namespace for stand-ins.
         relay_spec: The spec of a relay pod. The stand-in may run on the same nodes.
+        has_requests: Whether the pod requests CPU and memory. Otherwise, it fits on a full node.
+        has_priority: Whether the pod has `STAND_IN_PRIORITY_CLASS`, which must then exist.
     """
     namespace = format_stand_in_namespace(mcs_namespace)
     # `kubectl drain` refuses to evict a pod without a controller. The proxy cannot be the owner,
@@ -235,6 +245,8 @@ def build_stand_in_manifest(
     spec = {
         "automountServiceAccountToken": False,
         "enableServiceLinks": False,
+        "terminationGracePeriodSeconds": _GRACE_PERIOD_S,
+        **({"priorityClassName": STAND_IN_PRIORITY_CLASS} if has_priority else {}),
         **_build_node_constraints(relay_spec or {}),
         # The image sets the user ID. OpenShift assigns its own, and refuses a pod that sets one.
         "securityContext": {
@@ -242,7 +254,7 @@ def build_stand_in_manifest(
             "seccompProfile": {"type": "RuntimeDefault"},
             "sysctls": [{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}],
         },
-        "containers": [_build_container(image, mcs_namespace)],
+        "containers": [_build_container(image, mcs_namespace, has_requests=has_requests)],
     }
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
@@ -270,7 +282,9 @@ def _build_node_constraints(relay_spec: Json) -> Json:
     return constraints
 
 
-def _build_container(image: str, mcs_namespace: str) -> Json:
+def _build_container(image: str, mcs_namespace: str, *, has_requests: bool) -> Json:
+    # Kubernetes would fill in a missing request from the limit or from a LimitRange.
+    requests = dict(_REQUESTS) if has_requests else dict.fromkeys(_REQUESTS, "0")
     return {
         "name": STAND_IN_CONTAINER,
         "image": image,
@@ -289,7 +303,7 @@ def _build_container(image: str, mcs_namespace: str) -> Json:
             "periodSeconds": 60,
             "failureThreshold": 60,
         },
-        "resources": {"requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"memory": "256Mi"}},
+        "resources": {"requests": requests, "limits": {"memory": "256Mi"}},
         "securityContext": {
             "allowPrivilegeEscalation": False,
             "capabilities": {"drop": ["ALL"]},
@@ -328,6 +342,7 @@ def parse_stand_in(pod: Pod, keys: Keys) -> StandIn:
         is_terminating=meta.deletion_timestamp is not None,
         has_ended=has_ended,
         waiting_reason=next((reason for reason in reasons if reason not in _STARTING_REASONS), ""),
+        lacks_room=scheduled is not None and "Insufficient" in (scheduled.message or ""),
     )
 
 
@@ -338,7 +353,7 @@ def choose_serving_stand_in(stand_ins: Iterable[StandIn]) -> StandIn | None:
     """
     return min(
         (stand_in for stand_in in stand_ins if not stand_in.has_ended),
-        key=lambda stand_in: (not stand_in.is_ready, stand_in.is_terminating, stand_in.name),
+        key=lambda each: (not each.is_ready, each.is_terminating, each.lacks_room, each.name),
         default=None,
     )
 

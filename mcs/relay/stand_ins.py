@@ -134,7 +134,9 @@ class StandInListener:
         while (stand_in := self._stand_ins.get(uid)) and stand_in.route == route:
             # Wait for the first result, so that a stand-in from another replica stays ready.
             if pod.problem is not None or is_due:
-                await connection.write(_encode_instruction(route, pod.problem))
+                proxy = self._context.pods.get(stand_in.proxy)
+                is_needed = proxy is not None and proxy.addresses[:1] == stand_in.addresses[:1]
+                await connection.write(_encode_instruction(route, pod.problem, is_needed=is_needed))
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(REPEAT_S):
                     await pod.changed.wait()
@@ -207,10 +209,11 @@ async def _read_greeting(connection: DuplexConnection) -> tuple[_Greeting, bytes
     raise Refused("its first line is not the greeting of a stand-in")
 
 
-def _encode_instruction(route: StandInRoute, problem: str | None) -> bytes:
+def _encode_instruction(route: StandInRoute, problem: str | None, *, is_needed: bool) -> bytes:
     if problem is None:
         problem = (
             f"the relay of cluster {route.target} has not confirmed that it reaches the pod. Check "
             f"that its Deployment mcs-relay runs"
         )
-    return msgspec.json.encode({"ports": route.ports, "problem": problem}) + b"\n"
+    needed = {"needed": True} if is_needed else {}
+    return msgspec.json.encode({"ports": route.ports, "problem": problem, **needed}) + b"\n"

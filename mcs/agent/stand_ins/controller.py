@@ -9,7 +9,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import itertools
+import logging
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
@@ -18,8 +20,9 @@ from mcs.agent.context import AgentContext
 from mcs.agent.stand_ins.problems import diagnose_stand_in, format_describe_command
 from mcs.agent.stand_ins.relay_spec import RelaySpecInformer
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
-from mcs.errors import AlreadyExists, ClusterError, Conflict, NotFound
+from mcs.errors import AlreadyExists, ClusterError, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.container_ports import list_declared_tcp_ports, uses_host_network
+from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Condition, Pod
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pod_phase import get_phase
@@ -57,6 +60,11 @@ CREATE_INTERVAL_S: Final = 5.0
 DIAGNOSIS_INTERVAL_S: Final = 5.0
 # A stand-in that is not ready after this time counts as a problem, even if the cause is unknown.
 START_TIMEOUT_S: Final = 30.0
+# A stand-in's own grace period leaves time for a replacement. An unneeded stand-in gets less,
+# because a container that is still starting can miss SIGTERM.
+DELETION_GRACE_S: Final = 30
+
+_logger = logging.getLogger(__name__)
 
 
 @dataclass
@@ -67,6 +75,7 @@ class _Progress:
     next_diagnosis_s: float
     next_creation_s: float = 0.0
     problem: str = ""
+    has_dropped_requests: bool = False
 
 
 class StandInController:
@@ -246,6 +255,13 @@ class StandInController:
         if stand_in is None and now_s >= progress.next_creation_s:
             problem = await self._create(proxy, route)
             progress.next_creation_s = now_s + CREATE_INTERVAL_S
+            progress.has_dropped_requests = False
+        elif stand_in is not None and stand_in.lacks_room and not progress.has_dropped_requests:
+            # The waiting stand-in stays until its successor exists, because a LimitRange may refuse
+            # the successor. A platform may also raise the requests again, so create only one.
+            problem = await self._create(proxy, route, has_requests=False)
+            progress.has_dropped_requests = not problem
+            progress.next_diagnosis_s = now_s + DIAGNOSIS_INTERVAL_S
         elif stand_in is not None and now_s >= progress.next_diagnosis_s:
             problem = await diagnose_stand_in(self._context.cluster, self._namespace, stand_in)
             progress.next_diagnosis_s = now_s + DIAGNOSIS_INTERVAL_S
@@ -262,7 +278,7 @@ class StandInController:
         due_s = progress.next_diagnosis_s if stand_in else progress.next_creation_s
         return max(due_s - now_s, 0.0)
 
-    async def _create(self, proxy: Pod, route: StandInRoute) -> str:
+    async def _create(self, proxy: Pod, route: StandInRoute, *, has_requests: bool = True) -> str:
         """Create a stand-in, and return the explanation if the API server refuses it."""
         uid, namespace = proxy.metadata.uid, self._context.namespaces.get(self._namespace)
         if namespace is None:
@@ -273,7 +289,8 @@ class StandInController:
         # The name is predictable, so that a repeated request cannot create a second stand-in.
         taken = {stand_in.name for stand_in in self._stand_ins.list_for_proxy(uid)}
         names = (format_stand_in_name(proxy, number) for number in itertools.count())
-        manifest = build_stand_in_manifest(
+        build = functools.partial(
+            build_stand_in_manifest,
             next(name for name in names if name not in taken),
             uid,
             route,
@@ -283,15 +300,32 @@ class StandInController:
             namespace_uid=namespace.metadata.uid,
             relay_spec=self._relays.get_newest_spec(),
         )
+        choices = itertools.product((True, False) if has_requests else (False,), (True, False))
         try:
-            with contextlib.suppress(AlreadyExists):
-                await self._context.cluster.create(PODS, manifest, namespace=self._namespace)
+            await self._create_first_allowed(
+                [build(has_requests=each, has_priority=priority) for each, priority in choices]
+            )
         except ClusterError as error:
             return (
                 f"the API server refuses its stand-in pod. Check the quotas and admission policies "
                 f"of the namespace {self._namespace}: {error}"
             )
         return ""
+
+    async def _create_first_allowed(self, manifests: list[Json]) -> None:
+        """Create the first pod that no quota or policy forbids, or raise the first refusal."""
+        refusals: list[ClusterError] = []
+        for manifest in manifests:
+            try:
+                with contextlib.suppress(AlreadyExists):
+                    await self._context.cluster.create(PODS, manifest, namespace=self._namespace)
+            except (Forbidden, Invalid) as error:
+                refusals.append(error)
+                continue
+            if refusals:
+                _logger.warning("a stand-in runs without its priority or requests: %s", refusals[0])
+            return
+        raise refusals[0]
 
     async def _update(self, stand_in: StandIn, route: StandInRoute) -> None:
         patch = build_route_patch(stand_in, route, self._keys)
@@ -303,7 +337,11 @@ class StandInController:
         if not stand_in.is_terminating:
             with contextlib.suppress(NotFound, Conflict):
                 await self._context.cluster.delete(
-                    PODS, stand_in.name, namespace=self._namespace, uid=stand_in.uid
+                    PODS,
+                    stand_in.name,
+                    namespace=self._namespace,
+                    uid=stand_in.uid,
+                    grace_s=DELETION_GRACE_S,
                 )
 
 

@@ -1,5 +1,40 @@
 {{- /* `make chart` writes this file. */}}
 {{- if .Values.agent.enabled }}
+{{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-stand-in-priority
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+      scope: Namespaced
+  matchConditions:
+  - name: is-not-a-stand-in
+    expression: object.spec.?priorityClassName.orValue('') == 'mcs-stand-in' && request.namespace != '{{ .Release.Namespace }}-stand-ins'
+  variables: []
+  validations:
+  - expression: 'false'
+    message: the PriorityClass mcs-stand-in is reserved for the stand-in pods of mcs. Use another priorityClassName
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-stand-in-priority
+spec:
+  policyName: mcs-stand-in-priority
+  validationActions: [Deny]
+{{- end }}
 {{- if has "source" .Values.agent.roles }}
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -41,6 +41,14 @@ metadata:
   name: '{{ .Release.Namespace }}-stand-ins'
   labels:
     pod-security.kubernetes.io/enforce: restricted
+---
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: mcs-stand-in
+value: 1000000000
+preemptionPolicy: Never
+description: For the pods that forward connections to remote pods.
 {{- end }}
 {{- if and (or (.Values.relay).enabled .Values.agent.shareNamespace) (.Values.serviceMonitor) }}
 ---
