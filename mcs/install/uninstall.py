@@ -73,6 +73,7 @@ from mcs.names import (
     format_stand_in_namespace,
 )
 from mcs.networking.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
+from mcs.networking.stand_ins import STAND_IN_APP
 from mcs.text.remote_claims import format_remote_claims
 
 _VIRTUAL_NODE_SELECTOR: Final = f"{VIRTUAL_NODE_TAINT}={PROVIDER}"
@@ -204,8 +205,7 @@ async def _remove_agent_and_policies(
     query_rbac = filter(is_query_binding, objects)
     early = [each for each in admission if _get_name(each) not in _VOLUME_POLICIES]
     await _delete_manifests(site, [*query_rbac, *early], progress)
-    await _stop_relay(site, progress)
-    await _delete_namespaces(site, [NAMESPACE, _STAND_IN_NAMESPACE], progress)
+    await _delete_own_namespaces(site, progress)
     late = [each for each in admission if _get_name(each) in _VOLUME_POLICIES]
     # The agent is gone, so no claim can become held after this check.
     if any(map(is_held_claim, (await site.api.list(CLAIMS)).items)):
@@ -360,21 +360,31 @@ async def _delete_manifests(
             )
 
 
-async def _stop_relay(site: InstallationSite, progress: InstallProgress) -> None:
-    """Delete the relay without letting it drain.
-
-    Its grace period can be hours. Kubernetes would then wait for half of that time before it checks
-    again whether the deleted namespace is empty, even if the pods exit at once.
-    """
+async def _delete_own_namespaces(site: InstallationSite, progress: InstallProgress) -> None:
+    """Delete the namespace of mcs, and then that of the stand-ins, which the agent would refill."""
     with suppress(NotFound):
         await site.api.delete(DEPLOYMENTS, RELAY_APP, namespace=NAMESPACE)
+    for namespace, app in (NAMESPACE, RELAY_APP), (_STAND_IN_NAMESPACE, STAND_IN_APP):
+        await _stop_pods(site, namespace, app, progress)
+        await _delete_namespaces(site, [namespace], progress)
+
+
+async def _stop_pods(
+    site: InstallationSite, namespace: str, app: str, progress: InstallProgress
+) -> None:
+    """Delete the pods of an app without letting them drain.
+
+    Kubernetes would wait for half of their long grace period before it checks again whether their
+    deleted namespace is empty, even if the pods exit at once.
+    """
 
     async def delete_pods() -> str:
-        selector = f"app.kubernetes.io/name={RELAY_APP}"
-        pods = (await site.api.list(PODS, namespace=NAMESPACE, labels=selector)).items
+        selector = f"app.kubernetes.io/name={app}"
+        pods = (await site.api.list(PODS, namespace=namespace, labels=selector)).items
         for pod in pods:
-            await site.api.delete(PODS, pod.metadata.name, namespace=NAMESPACE, grace_s=1)
-        return f"the pods of {RELAY_APP} are shutting down" if pods else ""
+            with suppress(NotFound):
+                await site.api.delete(PODS, pod.metadata.name, namespace=namespace, grace_s=1)
+        return f"the pods of {app} are shutting down" if pods else ""
 
     await poll_until_ready(progress, site.name, delete_pods)
 

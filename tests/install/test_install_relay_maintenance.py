@@ -126,7 +126,7 @@ async def test_a_killed_replica_resets_only_its_own_connections_and_none_hangs(c
     assert set(survived) == {True, False}
 
 
-async def test_uninstall_does_not_wait_for_the_grace_period_of_the_relay(clusters):
+async def test_uninstall_does_not_wait_for_the_grace_periods_of_relays_and_stand_ins(clusters):
     await succeed(clusters, "mcs uninstall kind-c1 kind-c2 --delete-pods")
 
     assert await list_relay_uids(clusters) == set()
