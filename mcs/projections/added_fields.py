@@ -107,7 +107,11 @@ def _write_expression(cls: type[msgspec.Struct], field: FieldInfo) -> str:
     value = expression = f"struct.{field.name}"
     if _contains_added_fields(field.type, set()):
         expression = f"{value} and omit({value})"
-    if any(each.name == field.name for each in _list_added_fields(cls)):
+    is_added = any(each.name == field.name for each in _list_added_fields(cls))
+    if is_added and field.type in (bool, int, str) and field.default == field.type():
+        # The default is the only false value of these types, and this test is the fastest.
+        expression = f"{value} or UNSET"
+    elif is_added:
         # Compare with the default by equality. The `omit_defaults` option of msgspec compares by
         # identity, so two equal values could be encoded differently and get different digests.
         expression = f"UNSET if {value} == default_{field.name} else {expression}"

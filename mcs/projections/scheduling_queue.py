@@ -25,6 +25,17 @@ from mcs.projections.proxy import WAITING, Proxy
 _encoder = msgspec.json.Encoder(order="sorted")
 
 
+class _QueueEntry(msgspec.Struct, gc=False):
+    """The place of a waiting proxy in its equivalence class.
+
+    The garbage collector would track a tuple, so a large backlog would cause long collections.
+    """
+
+    pods: EquivalenceClass
+    order: QueueOrder
+    reasons: WaitingReasons | None
+
+
 class SchedulingQueue:
     """The waiting proxies, indexed by equivalence class and by pod group.
 
@@ -53,7 +64,7 @@ class SchedulingQueue:
         self.changes: ChangeLog[str] = ChangeLog()
         self.deferrals: ChangeLog[str] = ChangeLog()
         self._proxies = proxies
-        self._queued: dict[str, tuple[EquivalenceClass, QueueOrder, WaitingReasons | None]] = {}
+        self._queued: dict[str, _QueueEntry] = {}
         self._group_by_uid: dict[str, tuple[GroupKey, int]] = {}
         # A heap with the next expiry time and the UID of each proxy that is backed off.
         self._backoffs: list[tuple[int, str]] = []
@@ -61,7 +72,7 @@ class SchedulingQueue:
     @property
     def waiting(self) -> list[QueueOrder]:
         """The sort keys of all waiting proxies, in queue order."""
-        return sorted(order for _, order, _ in self._queued.values())
+        return sorted(each.order for each in self._queued.values())
 
     @property
     def count(self) -> int:
@@ -71,7 +82,7 @@ class SchedulingQueue:
     def get_equivalence_class(self, uid: str) -> EquivalenceClass | None:
         """Return the equivalence class of a waiting proxy, or None if the proxy does not wait."""
         queued = self._queued.get(uid)
-        return queued[0] if queued is not None else None
+        return queued.pods if queued is not None else None
 
     def compute_equivalence_class(self, proxy: Proxy) -> EquivalenceClass:
         """Return the equivalence class in which a proxy waits or would wait."""
@@ -100,19 +111,16 @@ class SchedulingQueue:
     def update_reasons(self, proxy: Proxy) -> None:
         """Update the indexes after a deferral, which does not change where any pod fits."""
         if (queued := self._queued.get(proxy.uid)) is not None:
-            pods, order, reasons = queued
-            pods.remove(order, reasons)
-            self._add_to_class(pods, proxy)
+            queued.pods.remove(queued.order, queued.reasons)
+            self._add_to_class(queued.pods, proxy)
             self.deferrals.add(proxy.uid)
 
     def _requeue(self, uid: str, proxy: Proxy | None) -> None:
         """Move a proxy to its current equivalence class, or dequeue it if it does not wait."""
         self.changes.add(uid)
         queued = self._queued.pop(uid, None)
-        if queued is not None:
-            pods, order, reasons = queued
-            if not pods.remove(order, reasons):
-                self._remove_class(pods)
+        if queued is not None and not queued.pods.remove(queued.order, queued.reasons):
+            self._remove_class(queued.pods)
         if proxy is not None and proxy.is_awaiting_placement:
             key = self._build_key(proxy)
             if (known := self.classes.get(key)) is not None:
@@ -133,7 +141,7 @@ class SchedulingQueue:
             # Pods that wait for the same reasons share one object that holds those reasons,
             # which saves memory when many pods wait.
             proxy.deferred = reasons.reasons
-        self._queued[proxy.uid] = (pods, sort_key, reasons)
+        self._queued[proxy.uid] = _QueueEntry(pods, sort_key, reasons)
 
     def _schedule_next_expiry(self, proxy: Proxy) -> None:
         # Each expiry requeues the proxy, which then schedules the following expiry.

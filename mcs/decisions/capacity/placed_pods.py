@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator
-from typing import NamedTuple
+
+import msgspec
 
 from mcs.decisions.capacity.node_columns import CapacityColumns
 from mcs.decisions.capacity.priorities import get_priority_class_name
@@ -16,7 +17,7 @@ from mcs.projections.state import State
 from mcs.quantities import PODS, Resources
 
 
-class PlacedPod(NamedTuple):
+class PlacedPod(msgspec.Struct, frozen=True, gc=False):
     """A live placement that uses or has booked capacity on a node.
 
     `priority` is the numeric priority for a local pod, and the name of the PriorityClass for a
