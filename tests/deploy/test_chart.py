@@ -320,6 +320,11 @@ async def test_helm_upgrade_keeps_ca_bundles_and_uninstall_keeps_only_the_claim_
         deployments = await plane.api.items("/apis/apps/v1/namespaces/mcs-system/deployments")
         trusted = [each["clientConfig"].get("caBundle") for each in await webhooks(plane)]
         await release("uninstall", "mcs")
+        # The upgrade deleted the CRDs of a target, but Helm does not wait until they are gone.
+        await eventually(
+            lambda: plane.kubectl("get", "customresourcedefinitions", "--output=name"),
+            accept=lambda names: "admiralty.io" not in names,
+        )
         # A new release must adopt the policy that the first one has left behind.
         await release("install", *agent)
         await release("uninstall", "mcs")
