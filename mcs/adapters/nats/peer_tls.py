@@ -25,7 +25,7 @@ class CertificateFiles:
 
     def __init__(self, credentials: NatsCredentials) -> None:
         self._credentials = credentials
-        self._loaded_pem = b""
+        self._loaded_pem: bytes | None = None
         self._has_warned = False
         self._load()
 
@@ -53,8 +53,8 @@ class CertificateFiles:
 
     def _load(self) -> None:
         pem = Path(self._credentials.tls_cert).read_bytes()
-        certificate = x509.load_pem_x509_certificate(pem)
         if pem != self._loaded_pem:
+            certificate = x509.load_pem_x509_certificate(pem)
             self._client, self._server = (
                 self._create_context(is_server=False),
                 self._create_context(is_server=True),
@@ -126,7 +126,7 @@ def load_cluster_certificate(credentials: NatsCredentials) -> CertificateFiles |
 
 def _get_cluster_name(certificate: x509.Certificate) -> str | None:
     names = get_alternative_names(certificate).get_values_for_type(x509.DNSName)
-    # The NATS server's certificate has the same CA, and its load balancer can choose one of its
-    # names. But only the certificates of members have a single name.
+    # The same CA signs the NATS server's certificate, whose host names could imitate a cluster's
+    # name. That certificate always has several names, while a member's certificate has exactly one.
     member = parse_nats_member(names[0]) if len(names) == 1 else None
     return member.name if member and member.role is NatsRole.CLUSTER else None
