@@ -184,7 +184,7 @@ async def test_a_stopping_stand_in_serves_for_as_long_as_it_is_needed(monkeypatc
     for name in "IDLE_EXIT_S", "DRAIN_S", "FAILOVER_S":
         monkeypatch.setattr(stand_in, name, 0.05)
     async with run_stand_in() as relay:
-        # The change of the readiness shows that an instruction has arrived.
+        # Make the stand-in unready first, so that the second `instruct` waits for a visible change.
         await relay.instruct(relay.ports, "a problem")
         await relay.instruct(relay.ports, needed=True)
         relay.stopping.set()

@@ -43,7 +43,7 @@ def build_stand_in_priority_objects(namespace: str) -> list[Json]:
         "kind": "PriorityClass",
         "metadata": {"name": name},
         "value": _PRIORITY,
-        # Any user can cause a stand-in, and must not be able to preempt other pods in that way.
+        # Any user's pod can get a stand-in, so preemption would let any user evict other pods.
         "preemptionPolicy": "Never",
         "description": "For the pods that forward connections to remote pods.",
     }

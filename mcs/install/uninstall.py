@@ -361,7 +361,7 @@ async def _delete_manifests(
 
 
 async def _delete_own_namespaces(site: InstallationSite, progress: InstallProgress) -> None:
-    """Delete the namespace of mcs, and then that of the stand-ins, which the agent would refill."""
+    """Delete the namespaces of mcs. Stand-ins go last, because a running agent recreates them."""
     with suppress(NotFound):
         await site.api.delete(DEPLOYMENTS, RELAY_APP, namespace=NAMESPACE)
     for namespace, app in (NAMESPACE, RELAY_APP), (_STAND_IN_NAMESPACE, STAND_IN_APP):

@@ -109,7 +109,7 @@ def _write_expression(cls: type[msgspec.Struct], field: FieldInfo) -> str:
         expression = f"{value} and omit({value})"
     is_added = any(each.name == field.name for each in _list_added_fields(cls))
     if is_added and field.type in (bool, int, str) and field.default == field.type():
-        # The default is the only false value of these types, and this test is the fastest.
+        # The default is False, 0 or "", so a truth test can replace the slower comparison.
         expression = f"{value} or UNSET"
     elif is_added:
         # Compare with the default by equality. The `omit_defaults` option of msgspec compares by

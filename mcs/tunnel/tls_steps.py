@@ -1,8 +1,8 @@
 """Carries the messages of TLS handshakes between relays in NATS requests.
 
-A process whose certificate is valid for a server accepts only TLS. Older certificates are valid
-only for clients, so the TLS roles do not depend on which process requests the session. Clusters can
-therefore receive their new certificates one at a time.
+A relay requires TLS if its certificate allows server authentication. A relay with an older,
+client-only certificate acts as the TLS client, even if its peer has requested the session. Clusters
+can therefore receive their new certificates one at a time.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from mcs.errors import BadSeal
 from mcs.ports import ClusterCertificate, TlsExchange
 from mcs.tunnel.messages import Greeting, TlsRole, TlsStep
 
-# The limit for each peer cluster. Every replica starts a handshake, but only one gets to finish it.
+# The maximum number of unfinished handshakes with one cluster. Unfinished handshakes are normal,
+# because all replicas respond to a request, and the requester continues only with the fastest.
 MAX_PENDING_HANDSHAKES: Final = 32
 # A handshake takes up to two steps, and one more if the TLS server requests another key share.
 _MAX_STEPS: Final = 3
@@ -34,7 +35,7 @@ class _Pending(NamedTuple):
 
 
 class TlsSteps:
-    """The TLS handshakes of one process, which has no `certificate` if it cannot use TLS."""
+    """The TLS handshakes of one process. If `certificate` is None, the process cannot use TLS."""
 
     def __init__(self, certificate: ClusterCertificate | None) -> None:
         self._certificate = certificate

@@ -99,7 +99,7 @@ class OwnersPass:
 
     def _count_local_room(self, pods: EquivalenceClass) -> int:
         number = self._evaluator.scores.columns.numbers.get(pods.key.source)
-        # Unlike `count_placeable`, this skips the constraints if the source has no free node.
+        # Evaluating the constraints is expensive, so first check that the source has room at all.
         if number is None or not (fitting := self._evaluator.count_fitting(pods)[number]):
             return 0
         return int(min(fitting, self._evaluator.count_allowed(pods)[number]))
