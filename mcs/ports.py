@@ -431,7 +431,11 @@ class TcpNetwork(Protocol):
         """
 
     def listen(
-        self, port: int, accept: Callable[[DuplexConnection, str], Awaitable[None]]
+        self,
+        port: int,
+        accept: Callable[[DuplexConnection, str], Awaitable[None]],
+        *,
+        keep_connections: bool = False,
     ) -> AbstractAsyncContextManager[int]:
         """Return a context manager that accepts connections and yields the port.
 
@@ -441,6 +445,33 @@ class TcpNetwork(Protocol):
             port: The port to listen on, or 0 for any free port.
             accept: The connection handler, which also receives the client's IP address. The
                 connection is closed when the handler returns, and reset if it raises an exception.
+            keep_connections: Whether leaving the context only closes the port. The caller must then
+                cancel the tasks of the handlers itself.
+
+        Raises:
+            BadSettings: The port is not available.
+        """
+
+
+class UdpNetwork(Protocol):
+    """A network for requests and responses that each consist of one UDP datagram."""
+
+    async def exchange(self, address: str, port: int, request: bytes) -> bytes:
+        """Send a request to an IP address, and wait for the response without a time limit.
+
+        Raises:
+            Unavailable: The address is unreachable, or the port is closed.
+        """
+
+    def listen(
+        self, port: int, respond: Callable[[bytes, str], Awaitable[bytes]]
+    ) -> AbstractAsyncContextManager[int]:
+        """Return a context manager that responds to requests and yields the port.
+
+        Args:
+            port: The port to listen on, or 0 for any free port.
+            respond: Receives a request and the client's IP address, and returns the response, or
+                empty bytes to send none. Several calls can run concurrently.
 
         Raises:
             BadSettings: The port is not available.

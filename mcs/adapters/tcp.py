@@ -201,7 +201,11 @@ class SystemTcpNetwork:
 
     @contextlib.asynccontextmanager
     async def listen(
-        self, port: int, accept: Callable[[DuplexConnection, str], Awaitable[None]]
+        self,
+        port: int,
+        accept: Callable[[DuplexConnection, str], Awaitable[None]],
+        *,
+        keep_connections: bool = False,
     ) -> AsyncIterator[int]:
         """Accept connections while the context is open. See `mcs.ports.TcpNetwork.listen`."""
         try:
@@ -241,9 +245,10 @@ class SystemTcpNetwork:
             finally:
                 loop.remove_reader(listener.fileno())
                 listener.close()
-                for task in tasks:
-                    task.cancel()
-                await asyncio.gather(*tasks, return_exceptions=True)
+                if not keep_connections:
+                    for task in tasks:
+                        task.cancel()
+                    await asyncio.gather(*tasks, return_exceptions=True)
 
 
 async def serve_client(

@@ -130,7 +130,11 @@ class MemoryTcpNetwork:
 
     @contextlib.asynccontextmanager
     async def listen(
-        self, port: int, accept: Callable[[DuplexConnection, str], Awaitable[None]]
+        self,
+        port: int,
+        accept: Callable[[DuplexConnection, str], Awaitable[None]],
+        *,
+        keep_connections: bool = False,
     ) -> AsyncIterator[int]:
         """Accept connections while the context is open. See `mcs.ports.TcpNetwork.listen`."""
         ports = itertools.count(_FIRST_FREE_PORT)
@@ -151,6 +155,7 @@ class MemoryTcpNetwork:
             yield port
         finally:
             del self._listeners[self.address, port]
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            if not keep_connections:
+                for task in tasks:
+                    task.cancel()
+                await asyncio.gather(*tasks, return_exceptions=True)

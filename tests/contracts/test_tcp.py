@@ -154,3 +154,24 @@ async def test_the_clients_of_a_killed_process_get_a_reset():
     with pytest.raises(Unavailable, match="reset"):
         await client.read()
     await client.close()
+
+
+async def test_a_listener_can_close_its_port_and_keep_its_connections(network):
+    handlers = []
+
+    async def echo(client, _address):
+        handlers.append(asyncio.current_task())
+        while data := await client.read():
+            await client.write(data)
+
+    async with network.listen(0, echo, keep_connections=True) as port:
+        client = await network.connect(HOST, port)
+        await client.write(b"before")
+        assert await client.read() == b"before"
+
+    with pytest.raises(Unavailable, match="refused"):
+        await network.connect(HOST, port)
+    await client.write(b"after")
+    assert await client.read() == b"after"
+    await client.close()
+    await asyncio.gather(*handlers)
