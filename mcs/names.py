@@ -297,8 +297,13 @@ class Keys(msgspec.Struct, frozen=True):
 
     @property
     def service_aliases_annotation(self) -> str:
-        """The annotation that lists the alias Services to which a delegate's host aliases point."""
+        """The annotation that lists the alias Services whose addresses are in a delegate's spec."""
         return self.key("service-aliases")
+
+    @property
+    def peer_services_annotation(self) -> str:
+        """The annotation that lists the Services through which a delegate finds its peers."""
+        return self.key("peer-services")
 
     @property
     def copy_of_annotation(self) -> str:

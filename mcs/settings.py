@@ -48,6 +48,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
         joined_networks: Name patterns of the targets whose pod IPs are reachable from this cluster.
         relay: Whether `mcs relay` runs in the agent's namespace.
         cluster_domain: The DNS domain of this cluster's Services.
+        search_domains: The DNS search domains that pods inherit from this cluster's nodes.
         stand_in_image: The container image of stand-in pods, or "" to create no stand-ins.
         node_certificate_signer: The signer of the virtual nodes' certificate, or "" for the signer
             of the cluster's platform.
@@ -73,6 +74,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     joined_networks: tuple[str, ...] = ()
     relay: bool = False
     cluster_domain: str = DEFAULT_CLUSTER_DOMAIN
+    search_domains: tuple[str, ...] = ()
     stand_in_image: str = ""
     node_certificate_signer: str = ""
     token_renewal_s: float = 1800.0
@@ -102,6 +104,8 @@ class RelaySettings(msgspec.Struct, frozen=True, kw_only=True):
         namespace: The namespace in which the agent and the relay run.
         drain_s: How long a stopping relay waits for open connections to end, unless its pod was
             deleted with a longer grace period.
+        cluster_dns: The IP addresses of the DNS servers that resolve all names except those of open
+            Services.
     """
 
     cluster: str
@@ -109,6 +113,7 @@ class RelaySettings(msgspec.Struct, frozen=True, kw_only=True):
     domain: str = DEFAULT_DOMAIN
     namespace: str = "mcs-system"
     drain_s: float = 25.0
+    cluster_dns: tuple[str, ...] = ()
 
 
 class SchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):

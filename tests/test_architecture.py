@@ -61,10 +61,11 @@ OWNED = {
         ("nats", "kubernetes_asyncio", "python_socks", "opentelemetry", "pyarrow"), ("adapters",)
     ),
     "aiohttp": ("adapters", "ui"),
+    "dns": ("relay",),
     "click": ("commands", "cli"),
 }
 """The only packages that may import each of these libraries."""
-IMPORTED_AS = {"nats-py": "nats", "pyyaml": "yaml"}
+IMPORTED_AS = {"dnspython": "dns", "nats-py": "nats", "pyyaml": "yaml"}
 COLLECTORS = ROOT / "mcs/install/checks/collectors"
 """The only part of the checks that does I/O: it collects the facts to check."""
 MAY_FOLD_THE_LOG = ("mcs.log", "mcs.query", "mcs.scheduler.rehearsal")

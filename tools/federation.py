@@ -389,6 +389,7 @@ class Federation(ManagedResource):
         assert plane.machine is not None
         flags = ["--cluster", name, "--kubeconfig", str(await plane.kubeconfig_for(_RELAY_ACCOUNT))]
         flags += [self._roles[name]] if name in self._roles else []
+        flags += ["--cluster-dns", plane.machine.networks[0].host]
         self.relays[name] = self._process(f"relay-{name}", ["relay"], flags, plane.machine)
         await asyncio.gather(
             start_service_network(plane),

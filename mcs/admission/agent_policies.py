@@ -27,6 +27,7 @@ from mcs.admission.policies import (
     build_resource_rule,
     quote_cel,
 )
+from mcs.admission.service_policy import build_cel_is_own_service, build_cel_is_own_slice
 from mcs.admission.stand_in_policy import build_cel_allows_stand_in_write
 from mcs.kubernetes.consent import OPEN_ALL
 from mcs.kubernetes.json_data import Json
@@ -35,7 +36,6 @@ from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
 from mcs.kubernetes.pods.identity import MAX_TOKEN_LIFETIME_S
 from mcs.kubernetes.volumes.locations import NAME_PREFIX
 from mcs.names import (
-    ALIAS_PORTS,
     EXEC_ROLE,
     NAMESPACE_ENABLED,
     NAMESPACE_LABEL,
@@ -48,8 +48,8 @@ from mcs.names import (
     Keys,
     format_stand_in_namespace,
 )
-from mcs.networking.alias_services import ALIAS_PREFIX, NAME_SLICE_MANAGER
-from mcs.networking.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
+from mcs.networking.dns_zones import ZONE_PREFIX
+from mcs.networking.gateway_slices import ENDPOINT_SLICES
 from mcs.networking.stand_ins import STAND_IN_CONTAINER
 
 AGENT_NODES_POLICY: Final = "mcs-agent-nodes"
@@ -128,12 +128,25 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
         ),
         *_build_service_policy(namespace, user, keys),
         *_build_endpoint_slice_policy(user),
+        *_build_zone_policy(namespace, user),
         *_build_lease_policy(user),
         *_build_role_binding_policy(namespace, user),
         *_build_token_policies(user),
         *_build_certificate_policies(namespace, user),
         *_build_namespace_update_policy(user, keys),
     ]
+
+
+def _build_zone_policy(namespace: str, user: str) -> list[Json]:
+    """Build the policy that keeps the agent from writing the other ConfigMaps of mcs."""
+    return _build_restriction(
+        "mcs-agent-dns-zones",
+        user,
+        [build_resource_rule(_WRITE_OPERATIONS, ["configmaps"])],
+        f"({_DELETED} ? oldObject : object).metadata.name.startsWith({quote_cel(ZONE_PREFIX)})",
+        f"write only the ConfigMaps named {ZONE_PREFIX}* in its own namespace",
+        namespaces={"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+    )
 
 
 def _build_lease_policy(user: str) -> list[Json]:
@@ -279,8 +292,8 @@ def _build_endpoint_slice_policy(user: str) -> list[Json]:
                 _WRITE_OPERATIONS, [ENDPOINT_SLICES.plural], group=ENDPOINT_SLICES.group
             )
         ],
-        f"({_CREATED} || {_cel_is_own_slice('oldObject')}) && "
-        f"({_DELETED} || {_cel_is_own_slice('object')})",
+        f"({_CREATED} || {build_cel_is_own_slice('oldObject')}) && "
+        f"({_DELETED} || {build_cel_is_own_slice('object')})",
         "write only the EndpointSlices of its gateway and of its name Services",
     )
 
@@ -409,60 +422,15 @@ def _build_role_binding_policy(namespace: str, user: str) -> list[Json]:
 
 
 def _build_service_policy(namespace: str, user: str, keys: Keys) -> list[Json]:
-    """Build the policy that lets the agent write only the Services that stand for a source's.
-
-    In the agent's own namespace, those are the alias Services, which lead only to the alias ports
-    of the relay. In other namespaces, they are the copies, which select only the delegates of one
-    source, and the name Services, which have no address. None of them has external IPs, so none can
-    capture traffic for the cluster's own pods or addresses.
-    """
-    source = build_cel_label_value("object", keys.source_label)
-    has_cluster_type = "object.spec.type == 'ClusterIP'"
-    is_alias = (
-        f"object.metadata.name.startsWith({quote_cel(ALIAS_PREFIX)}) && {has_cluster_type} && "
-        f"object.spec.?selector[?'app.kubernetes.io/name'].orValue('') == {quote_cel(RELAY_APP)}"
-        " && object.spec.?ports.orValue([]).all(p, type(p.targetPort) == int && "
-        f"p.targetPort >= {ALIAS_PORTS.start} && p.targetPort < {ALIAS_PORTS.stop})"
-    )
-    is_copy = (
-        f"{has_cluster_type} && "
-        f"object.spec.?selector[?{quote_cel(keys.source_label)}].orValue('') == {source}"
-    )
-    is_name = (
-        "!has(object.spec.selector) && "
-        "(object.spec.type == 'ExternalName' || object.spec.?clusterIP.orValue('') == 'None')"
-    )
-    # Only another client can have added a selector to a name Service, in order to take it over.
-    completes_takeover = (
-        f"!({_CREATED}) && oldObject.spec.type == 'ExternalName' && has(oldObject.spec.selector)"
-        f" && {has_cluster_type} && object.spec.?selector.orValue({{}}) == oldObject.spec.selector"
-    )
-    is_allowed = (
-        f"{source} != '' && !has(object.spec.externalIPs) && "
-        f"(request.namespace == {quote_cel(namespace)} ? ({is_alias}) : "
-        f"(({is_copy}) || ({is_name}) || ({completes_takeover})))"
-    )
+    """Build the policy that lets the agent write only the Services that stand for a source's."""
     return _build_restriction(
         "mcs-agent-services",
         user,
         [build_resource_rule(_WRITE_OPERATIONS, ["services"])],
         f"({_CREATED} || {build_cel_label_value('oldObject', keys.source_label)} != '') && "
-        f"({_DELETED} || ({is_allowed}))",
+        f"({_DELETED} || ({build_cel_is_own_service(namespace, keys)}))",
         "write only its copies of Services, which must select the delegates of one source cluster, "
         "and its alias Services and name Services",
-    )
-
-
-def _cel_is_own_slice(variable: str) -> str:
-    """Return a CEL expression that matches an EndpointSlice of the gateway or of a name Service.
-
-    The slice of a name Service has no ports, so kube-proxy sends no traffic to its addresses.
-    """
-    manager = build_cel_label_value(variable, MANAGED_BY_LABEL)
-    return (
-        f"({manager} == {quote_cel(GATEWAY_MANAGER)} || "
-        f"({manager} == {quote_cel(NAME_SLICE_MANAGER)} && "
-        f"(!has({variable}.ports) || {variable}.ports == null || size({variable}.ports) == 0)))"
     )
 
 

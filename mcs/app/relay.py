@@ -17,6 +17,7 @@ from mcs.adapters.process.lifecycle import freeze_gc
 from mcs.adapters.process.metrics import instrument_api_client, register_controller_metrics
 from mcs.adapters.process.sealing import HpkeEncryption
 from mcs.adapters.tcp import SystemTcpNetwork
+from mcs.adapters.udp import SystemUdpNetwork
 from mcs.app.log_source import LogSource, find_nats_login, register_certificate_metric, wait_for_log
 from mcs.app.process import ProcessSettings, generate_id, serve_metrics
 from mcs.relay.context import RelayContext
@@ -76,7 +77,9 @@ async def run_relay(
                 log=log,
                 tunnels=tunnels,
                 network=SystemTcpNetwork(),
+                udp=SystemUdpNetwork(),
                 clock=clock,
+                limits=limits,
                 pod_name=socket.gethostname(),
             )
         )

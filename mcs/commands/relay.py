@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ipaddress
 from typing import Any
 
 import click
@@ -25,6 +26,15 @@ from mcs.commands.cli_support.processes import (
 from mcs.commands.cli_support.tunnel_options import to_tunnel_limits, tunnel_options
 
 
+def _validate_addresses(
+    _context: click.Context, _option: click.Parameter, values: tuple[str, ...]
+) -> tuple[str, ...]:
+    try:
+        return tuple(str(ipaddress.ip_address(value)) for value in values)
+    except ValueError as error:
+        raise click.BadParameter(f"{error}. Give an address such as 10.96.0.10") from None
+
+
 @click.command(
     epilog=format_help_epilog(
         ("mcs relay --cluster c1", "run in a pod, as deployed by `mcs install --relay`"),
@@ -36,6 +46,13 @@ from mcs.commands.cli_support.tunnel_options import to_tunnel_limits, tunnel_opt
 @kubeconfig_and_role_options
 @option_with_env_var(
     "--namespace NAME", default="mcs-system", help="Namespace in which the agent runs."
+)
+@option_with_env_var(
+    "--cluster-dns ADDRESS",
+    multiple=True,
+    help="IP address of this cluster's DNS server, which resolves all names of remote pods except "
+    "those of open Services. Can be repeated. Default: the servers in /etc/resolv.conf.",
+    callback=_validate_addresses,
 )
 @domain_option
 @tunnel_options

@@ -64,7 +64,7 @@ def build_network_policy(
         settings: The options that all Deployments share.
         port: An additional port to open.
         clients: The CIDRs that may connect to `port`. If empty, any address may connect.
-        open_ports: A range of ports to which any address may connect.
+        open_ports: A range of TCP and UDP ports to which any address may connect.
         replica_port: A port to which only the replicas of the process may connect.
     """
     ingress: list[Json] = [{"ports": [{"port": METRICS_PORT}]}]
@@ -72,7 +72,8 @@ def build_network_policy(
         allowed = [{"ipBlock": {"cidr": cidr}} for cidr in clients]
         ingress.append({"ports": [{"port": port}]} | ({"from": allowed} if allowed else {}))
     if open_ports:
-        ingress.append({"ports": [{"port": open_ports[0], "endPort": open_ports[-1]}]})
+        tcp = {"port": open_ports[0], "endPort": open_ports[-1]}
+        ingress.append({"ports": [tcp, tcp | {"protocol": "UDP"}]})
     selector: Json = {"matchLabels": build_app_labels(name)}
     if replica_port is not None:
         ingress.append({"ports": [{"port": replica_port}], "from": [{"podSelector": selector}]})

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import cast
 
+from mcs.deployment.permissions import PermissionScope
 from mcs.deployment.protection import (
     build_disruption_budget,
     build_network_policy,
@@ -23,7 +24,7 @@ from mcs.deployment.workloads import (
 )
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.names import ALIAS_PORTS, RELAY_APP, REPLICA_PORT, STAND_IN_PORT, format_stand_in_namespace
-from mcs.networking.alias_services import RELAY_SELECTOR_LABELS
+from mcs.networking.alias_services import DNS_SERVER_LABELS, RELAY_SELECTOR_LABELS
 from mcs.settings import SOURCE
 
 
@@ -38,7 +39,6 @@ def build_relay_objects(
         environment: The environment variables that name the cluster and its roles.
     """
     namespace = settings.namespace
-    rules = [build_rule(each) for each in RELAY_PERMISSIONS if {*each.roles} <= {*roles}]
     for_stand_ins = [
         build_restricted_namespace(format_stand_in_namespace(namespace)),
         build_stand_in_network_policy(settings),
@@ -47,12 +47,14 @@ def build_relay_objects(
     ]
     deployment = build_deployment(RELAY_APP, settings, "relay", environment, None)
     template = get_dict(get_dict(deployment, "spec"), "template")
-    get_dict(get_dict(template, "metadata"), "labels").update(RELAY_SELECTOR_LABELS)
+    get_dict(get_dict(template, "metadata"), "labels").update(
+        RELAY_SELECTOR_LABELS | DNS_SERVER_LABELS
+    )
     _leave_grace_period_to_operator(get_dict(template, "spec"))
     return [
         *(for_stand_ins if SOURCE in roles else []),
         build_service_account(namespace, RELAY_APP),
-        *build_role_with_binding(RELAY_APP, rules, build_account_subject(RELAY_APP, namespace)),
+        *_build_rbac(namespace, roles),
         deployment,
         build_disruption_budget(RELAY_APP, namespace),
         # The relay itself checks the address of each client, so any client may connect.
@@ -61,6 +63,17 @@ def build_relay_objects(
         ),
         *build_service_monitor_objects(RELAY_APP, settings),
     ]
+
+
+def _build_rbac(namespace: str, roles: Sequence[str]) -> list[Json]:
+    account = build_account_subject(RELAY_APP, namespace)
+    needed = [each for each in RELAY_PERMISSIONS if {*each.roles} <= {*roles}]
+    scopes = {PermissionScope.CLUSTER: "", PermissionScope.OWN_NAMESPACE: namespace}
+    objects: list[Json] = []
+    for scope, within in scopes.items():
+        if rules := [build_rule(each) for each in needed if each.scope is scope]:
+            objects += build_role_with_binding(RELAY_APP, rules, account, within=within)
+    return objects
 
 
 def _leave_grace_period_to_operator(pod: Json) -> None:

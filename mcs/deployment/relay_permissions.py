@@ -32,6 +32,13 @@ RELAY_PERMISSIONS: Final = (
         "identify the client and the server of each connection",
     ),
     Permission(
+        PermissionScope.OWN_NAMESPACE,
+        ["configmaps"],
+        _WATCH,
+        "read the zones of its DNS server. This rule applies only in the namespace of mcs",
+        roles=[TARGET],
+    ),
+    Permission(
         PermissionScope.CLUSTER,
         ["serviceaccounts"],
         _READ,
@@ -72,8 +79,29 @@ AGENT_RELAY_PERMISSIONS: Final = (
         "mcs-agent-services",
         roles=[TARGET, RELAY],
     ),
-    # A source has the next two permissions too. The order of the verbs differs here, because the
+    Permission(
+        PermissionScope.OWN_NAMESPACE,
+        ["configmaps"],
+        [*_WATCH, "create", "patch", "delete"],
+        "maintain the zones of the relay's DNS server",
+        "mcs-agent-dns-zones",
+        roles=[TARGET, RELAY],
+    ),
+    # A source has the next four permissions too. The order of the verbs differs here, because the
     # generator of the Helm chart cannot give two identical rules different conditions.
+    Permission(
+        PermissionScope.CLUSTER,
+        ["networkpolicies"],
+        ["watch", "list"],
+        "check that a delegate may reach the relay's DNS server",
+        group="networking.k8s.io",
+        roles=[TARGET, RELAY],
+    ),
+    CILIUM_PERMISSION._replace(
+        verbs=["watch", "list"],
+        reason="check that Cilium lets a delegate reach the relay's DNS server",
+        roles=[TARGET, RELAY],
+    ),
     Permission(
         PermissionScope.CLUSTER,
         [ENDPOINT_SLICES.plural],

@@ -3,13 +3,16 @@
 An *alias Service* is a Service in the namespace of mcs that selects the relay. Each of its ports
 has a relay port of its own, from which the relay learns which Service a client wants to reach.
 
-A *name Service* has the namespace and the name of the source's Service, and exists only for DNS. It
-resolves to the alias Service, or to the same external name as the original. It serves the pods that
-have no host alias for the Service, and the resolvers that skip the hosts file.
+One alias Service of each source leads to the relay's DNS server instead, which resolves the names
+of the source's Services to their aliases.
+
+A *name Service* has the namespace and the name of the source's Service. It makes the target's own
+DNS server resolve that name, and exists only for the pods that do not use the relay's DNS server.
 """
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import ipaddress
 from collections.abc import Iterable, Mapping
@@ -34,6 +37,11 @@ RELAY_SELECTOR_LABELS: Final = {
     f"mcs/alias-{bit}": "true" for bit in range(len(ALIAS_PORTS).bit_length())
 }
 """Labels of every relay pod. Each subset of them gives an alias Service a distinct selector."""
+DNS_SERVER: Final = ServiceName("_mcs", "dns")
+"""The original of the alias for the DNS server. No Service can have this namespace."""
+DNS_PORT: Final = 53
+DNS_SERVER_LABELS: Final = {"mcs/dns": "true"}
+"""The label of the relay pods that run a DNS server, which the pods of earlier versions lack."""
 
 # Kubernetes keeps up to 256 addresses at the start of the Service range for static assignment
 # (KEP-3070). The Service `kubernetes` has the first address of the range.
@@ -64,6 +72,7 @@ class AliasService(NamedTuple):
     is_terminating: bool = False
 
 
+@functools.lru_cache(maxsize=16_384)
 def make_alias_name(source: str, original: ServiceName) -> str:
     """Return the name of the alias Service for a source's Service."""
     digest = hashlib.blake2b("/".join((source, *original)).encode(), digest_size=8).hexdigest()
@@ -84,7 +93,7 @@ def build_alias_manifest(
             "labels": {keys.source_label: source, **EXCLUDE_FROM_BACKUP},
             "annotations": {keys.copy_of_annotation: str(original)},
         },
-        "spec": {"selector": dict(selector), "ports": build_alias_ports(relay_ports)},
+        "spec": {"selector": dict(selector), "ports": build_alias_ports(original, relay_ports)},
     }
 
 
@@ -101,11 +110,12 @@ def choose_selector_labels(relay_ports: Mapping[int, int]) -> dict[str, str]:
     )
 
 
-def build_alias_ports(relay_ports: Mapping[int, int]) -> list[Json]:
+def build_alias_ports(original: ServiceName, relay_ports: Mapping[int, int]) -> list[Json]:
     """Build the `spec.ports` of an alias Service."""
     return [
-        {"name": f"tcp-{port}", "protocol": "TCP", "port": port, "targetPort": relay_port}
+        {"name": f"{each.lower()}-{port}", "protocol": each, "port": port, "targetPort": relay_port}
         for port, relay_port in sorted(relay_ports.items())
+        for each in (("TCP", "UDP") if original == DNS_SERVER else ("TCP",))
     ]
 
 

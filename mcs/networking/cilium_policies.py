@@ -43,6 +43,17 @@ CILIUM_POLICY_KINDS: Final = (
 )
 
 
+def may_restrict_egress(policies: Iterable[CiliumPolicy], pod: IngressClient) -> bool:
+    """Return whether any of these policies has egress rules and might select a pod."""
+    return any(
+        "endpointSelector" in spec
+        and _selects(spec["endpointSelector"], pod, policy.metadata.namespace) is not False
+        for policy in policies
+        for spec in filter(None, (policy.spec, *(policy.specs or ())))
+        if spec.get("egress") or spec.get("egressDeny")
+    )
+
+
 def is_allowed_by_cilium(
     policies: Iterable[CiliumPolicy],
     direction: str,

@@ -81,8 +81,10 @@ def is_egress_allowed(
     server: IngressClient,
     port: int,
     port_names: Iterable[str] = (),
+    *,
+    protocol: str = "TCP",
 ) -> bool:
-    """Return whether a pod may open a TCP connection to a port of a server.
+    """Return whether a pod may open a connection to a port of a server.
 
     Args:
         policies: The policies that restrict the egress of the pod.
@@ -90,19 +92,22 @@ def is_egress_allowed(
         server: The server to which the pod connects.
         port: The port number on the server.
         port_names: The names that the server gives to that port.
+        protocol: The protocol of the connection.
     """
     return not policies or any(
-        _covers_port(rule.get("ports"), port, port_names)
+        _covers_port(rule.get("ports"), port, port_names, protocol)
         and _covers_client(rule.get("to"), namespace, server)
         for policy in policies
         for rule in policy.get("egress") or ()
     )
 
 
-def _covers_port(ports: Sequence[Spec] | None, port: int, names: Iterable[str]) -> bool:
+def _covers_port(
+    ports: Sequence[Spec] | None, port: int, names: Iterable[str], protocol: str = "TCP"
+) -> bool:
     """Return whether a rule's ports include this port. A rule without ports covers all ports."""
     return not ports or any(
-        entry.get("protocol", "TCP") == "TCP" and _is_port(entry, port, names) for entry in ports
+        entry.get("protocol", "TCP") == protocol and _is_port(entry, port, names) for entry in ports
     )
 
 

@@ -20,6 +20,8 @@ class _PortOwner(CamelCaseStruct, frozen=True, kw_only=True):
 
 class _NetworkSpec(CamelCaseStruct, frozen=True, kw_only=True):
     host_network: bool = False
+    hostname: str = ""
+    subdomain: str = ""
     service_account_name: str = "default"
     containers: tuple[_PortOwner, ...] = ()
     init_containers: tuple[_PortOwner, ...] | None = None
@@ -29,17 +31,28 @@ class _PodAddress(CamelCaseStruct, frozen=True, kw_only=True):
     ip: str = ""
 
 
+class _Condition(CamelCaseStruct, frozen=True, kw_only=True):
+    type: str = ""
+    status: str = ""
+
+
 class _NetworkStatus(CamelCaseStruct, frozen=True, kw_only=True):
     phase: str = ""
+    conditions: tuple[_Condition, ...] | None = None
     pod_ip: str | None = msgspec.field(name="podIP", default=None)
     pod_ips: tuple[_PodAddress, ...] | None = msgspec.field(name="podIPs", default=None)
 
 
 class NetworkPod(Object, frozen=True, kw_only=True):
-    """A pod with its addresses, its named ports and its ServiceAccount."""
+    """A pod with its names, its addresses, its named ports and its ServiceAccount."""
 
     spec: _NetworkSpec = _NetworkSpec()
     status: _NetworkStatus = _NetworkStatus()
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the pod's `Ready` condition is true."""
+        return _Condition(type="Ready", status="True") in (self.status.conditions or ())
 
     def get_named_ports(self) -> dict[str, int]:
         """Return the number of each named container port."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 import msgspec
@@ -61,6 +61,12 @@ class OpenService(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
         is_ready: Whether the source's DNS server resolves the name of this pod.
         is_copied: Whether the Service selects pods in the target, which therefore has a copy of it.
         needs_identity: Whether only pods that keep their identity may connect.
+        canonical_name: The name in the source to which an ExternalName Service leads.
+        selector: The selector of a headless Service, with which a target finds its own backends.
+        publishes_unready: Whether a headless Service also resolves to pods that are not ready.
+        srv_ports: The `spec.ports` of a headless Service, or the ports of one pod's EndpointSlice.
+        has_generated_host: Whether the pod has no host name, so that its name is its IP address.
+        proxy: The uid of the pod, if the pod runs in the target.
     """
 
     key: ServiceName
@@ -70,6 +76,12 @@ class OpenService(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     is_ready: bool = True
     is_copied: bool = False
     needs_identity: bool = False
+    canonical_name: ServiceName | None = None
+    selector: dict[str, str] | None = None
+    publishes_unready: bool = False
+    srv_ports: tuple[ServicePort, ...] = ()
+    has_generated_host: bool = False
+    proxy: str = ""
 
     @property
     def tcp_ports(self) -> list[int]:
@@ -109,6 +121,11 @@ class BackendEndpoint(CamelCaseStruct, frozen=True, kw_only=True):
         return bool(self.conditions.terminating) and self.conditions.serving is not False
 
     @property
+    def host(self) -> str:
+        """The first label of the endpoint's DNS name in a headless Service."""
+        return self.hostname or format_address_as_host(self.addresses[0])
+
+    @property
     def pod_uid(self) -> str:
         """The uid of the endpoint's pod, or "" if the endpoint does not name a pod."""
         return self.target_ref.uid if self.target_ref else ""
@@ -125,6 +142,12 @@ class BackendSlice(Object, frozen=True, kw_only=True):
 BACKEND_SLICES: Final = Kind(
     BackendSlice, "EndpointSlice", "endpointslices", api="discovery.k8s.io/v1"
 )
+
+
+def format_address_as_host(address: str) -> str:
+    """Return the DNS label of a pod without a host name, as CoreDNS generates it."""
+    host = address.replace(".", "-").replace(":", "-")
+    return f"{'0' * host.startswith('-')}{host}{'0' * host.endswith('-')}"
 
 
 def is_covered_by_namespace_label(spec: ServiceSpec) -> bool:
@@ -153,6 +176,16 @@ def list_client_ports(spec: ServiceSpec, slices: Iterable[BackendSlice]) -> tupl
     return tuple(ServicePort(port=number) for number in sorted(numbers) if number)
 
 
+def list_endpoints(
+    spec: ServiceSpec, slices: Iterable[BackendSlice]
+) -> Iterator[tuple[BackendEndpoint, tuple[ServicePort, ...]]]:
+    """Yield each endpoint of a Service with its ports. A dual-stack pod appears only once."""
+    families = (spec.ip_families or ("IPv4", "IPv6"))[: 1 if spec.selector else 2]
+    for item in slices:
+        if item.address_type in families:
+            yield from ((each, item.ports or ()) for each in item.endpoints or () if each.addresses)
+
+
 def list_backends(
     spec: ServiceSpec, slices: Iterable[BackendSlice], host: str, port: int
 ) -> list[tuple[BackendEndpoint, int]]:
@@ -168,16 +201,13 @@ def list_backends(
     """
     is_headless = spec.cluster_ip == HEADLESS
     names = {item.name or "" for item in spec.ports or () if is_tcp(item) and item.port == port}
-    families = (spec.ip_families or ("IPv4", "IPv6"))[: 1 if spec.selector else 2]
     backends = [
         (endpoint, offered.port)
-        for item in slices
-        if item.address_type in families
-        for offered in item.ports or ()
+        for endpoint, ports in list_endpoints(spec, slices)
+        if not host or (is_headless and endpoint.host == host)
+        for offered in ports
         if is_tcp(offered)
         and (offered.port == port if is_headless else (offered.name or "") in names)
-        for endpoint in item.endpoints or ()
-        if endpoint.addresses and (not host or (is_headless and endpoint.hostname == host))
     ]
     ready = [backend for backend in backends if backend[0].is_ready]
     return ready or [backend for backend in backends if backend[0].is_draining]

@@ -1,4 +1,4 @@
-"""The host aliases and variables with which a delegate finds the Services of its source."""
+"""The fields of a pod spec with which a delegate finds the Services of its source."""
 
 from __future__ import annotations
 
@@ -8,12 +8,16 @@ from typing import Final, NamedTuple, cast
 
 import msgspec
 
-from mcs.kubernetes.json_data import Json, get_list
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.objects.shared_services import is_reserved_service_name
 from mcs.networking.open_services import API_SERVER, OpenService, ServiceName
 
 _CONTAINER_FIELDS: Final = ("initContainers", "containers")
 _DNS_NAME: Final = re.compile(r"[a-z0-9][a-z0-9.-]*")
+_VARIABLE: Final = re.compile(r"\b([A-Z][A-Z0-9_]{0,62})_SERVICE_(?:HOST|PORT)")
+# The API server refuses a `dnsConfig` that exceeds these limits.
+_MAX_NAME_SERVERS: Final = 3
+_MAX_SEARCH_DOMAINS: Final = 32
 
 
 class ServiceClient(NamedTuple):
@@ -23,12 +27,14 @@ class ServiceClient(NamedTuple):
         mentioned: The words in the pod's variables and commands that could be DNS names.
         has_identity: Whether the pod keeps the identity that it has in its source.
         peers: The names of the Services through which the pod finds its peers in the target.
+        uses_relay_dns: Whether the pod uses the relay's DNS server. If not, it gets host aliases.
     """
 
     namespace: str
-    mentioned: Collection[str] = ()
+    mentioned: frozenset[str] = frozenset()
     has_identity: bool = False
-    peers: Collection[str] = ()
+    peers: tuple[str, ...] = ()
+    uses_relay_dns: bool = False
 
     def depends_on(self, key: ServiceName) -> bool:
         """Return whether the pod's spec shows that the pod needs a Service."""
@@ -39,13 +45,18 @@ class ServiceClient(NamedTuple):
 
 
 def list_mentioned_names(spec: Json) -> frozenset[str]:
-    """Return the words in a pod's variables and commands, without a `.svc` and what follows it."""
+    """Return the words in a pod's variables and commands, without a `.svc` and what follows it.
+
+    A variable such as `DB_SERVICE_HOST` counts as the name of its Service.
+    """
     fields = [
         container.get(field)
         for container in list_containers(spec)
         for field in ("command", "args", "env")
     ]
-    words = _DNS_NAME.findall(msgspec.json.encode(fields).decode().replace("\\n", " "))
+    text = msgspec.json.encode(fields).decode().replace("\\n", " ")
+    words = _DNS_NAME.findall(text)
+    words += [name.lower().replace("_", "-") for name in _VARIABLE.findall(text)]
     return frozenset(f"{word}.".partition(".svc.")[0].rstrip(".") for word in words)
 
 
@@ -57,8 +68,8 @@ def list_containers(spec: Json) -> list[Json]:
 def rank_services(services: Iterable[OpenService], client: ServiceClient) -> list[OpenService]:
     """Return the Services that lead a pod to its source, starting with the most important ones.
 
-    The result leaves out the Services that the target's DNS server must resolve. Those are the
-    external names, and the Services through which the pod finds its peers in the target.
+    The result leaves out the names that only a DNS server can resolve. Those are external names,
+    generated names of pods, and the names through which the pod finds its peers in the target.
     """
 
     def is_for_peers(service: OpenService) -> bool:
@@ -77,10 +88,45 @@ def rank_services(services: Iterable[OpenService], client: ServiceClient) -> lis
     usable = (
         service
         for service in services
-        if not (service.external_name or is_for_peers(service))
+        if not (service.external_name or service.has_generated_host or service.proxy)
+        and not is_for_peers(service)
         and (client.has_identity or not service.needs_identity)
     )
     return sorted(usable, key=rank)
+
+
+def uses_cluster_dns(spec: Json) -> bool:
+    """Return whether a pod has its own IP address and uses the DNS server of its cluster."""
+    policy = str(spec.get("dnsPolicy") or "ClusterFirst")
+    return policy.startswith("ClusterFirst") and not spec.get("hostNetwork")
+
+
+def set_dns_server(
+    spec: Json, address: str, namespace: str, domain: str, node_domains: Iterable[str]
+) -> None:
+    """Give a delegate the resolver configuration of a kubelet, but with another DNS server.
+
+    The target's DNS server is not listed as a second server. Some resolvers query all servers at
+    once, and could then get the address of the target's Service of the same name.
+
+    Args:
+        spec: The spec to change.
+        address: The IP address of the DNS server.
+        namespace: The namespace of the pod.
+        domain: The cluster domain of the target.
+        node_domains: The search domains of the target's nodes.
+    """
+    declared = get_dict(spec, "dnsConfig")
+    servers = [address, *cast(list[str], declared.get("nameservers") or ())]
+    searches = [f"{namespace}.svc.{domain}", f"svc.{domain}", domain, *node_domains]
+    searches += cast(list[str], declared.get("searches") or ())
+    options: list[Json] = [{"name": "ndots", "value": "5"}, *get_list(declared, "options")]
+    spec["dnsPolicy"] = "None"
+    spec["dnsConfig"] = {
+        "nameservers": [*dict.fromkeys(servers)][:_MAX_NAME_SERVERS],
+        "searches": [*dict.fromkeys(searches)][:_MAX_SEARCH_DOMAINS],
+        "options": [*{option.get("name"): option for option in options}.values()],
+    }
 
 
 def add_host_aliases(

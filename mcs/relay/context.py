@@ -7,12 +7,13 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from mcs.names import Keys
-from mcs.ports import Clock, Cluster, EventLog, TcpNetwork
+from mcs.ports import Clock, Cluster, EventLog, TcpNetwork, UdpNetwork
 from mcs.relay.pods import PodDirectory
 from mcs.relay.replica_pods import ReplicaPods
 from mcs.runtime.informers.namespaces import NamespaceInformer
 from mcs.runtime.informers.shared_watches import WatchSharingClient
 from mcs.settings import RelaySettings
+from mcs.tunnel.limits import TunnelLimits
 from mcs.tunnel.tunnels import Tunnels
 
 
@@ -28,9 +29,13 @@ class RelayContext:
         cluster: The API server, which the relay only reads. Its informers share their watches.
         tunnels: The connections to and from the relays of other clusters.
         network: The TCP connections to and from the pods of this cluster.
+        udp: The UDP requests to and from the pods of this cluster.
+        limits: The limits for each other cluster.
         pods: All pods in this cluster that have not ended.
         replicas: The pods of this relay's Deployment.
         prerequisites: The relay becomes ready when all of these events are set.
+        draining: Set when the relay has been told to stop.
+        direct_connections: The number of open connections between two pods of this cluster.
     """
 
     def __init__(
@@ -41,7 +46,9 @@ class RelayContext:
         log: EventLog,
         tunnels: Tunnels,
         network: TcpNetwork,
+        udp: UdpNetwork,
         clock: Clock,
+        limits: TunnelLimits = TunnelLimits(),  # noqa: B008 (frozen)
         pod_name: str = "",
     ) -> None:
         self.name = settings.cluster
@@ -52,7 +59,11 @@ class RelayContext:
         self.log = log
         self.tunnels = tunnels
         self.network = network
+        self.udp = udp
         self.clock = clock
+        self.limits = limits
+        self.draining = asyncio.Event()
+        self.direct_connections = 0
         self.namespaces = NamespaceInformer(self.cluster, clock)
         self.pods = PodDirectory(self.cluster, self.keys, clock)
         self.replicas = ReplicaPods(self.pods, settings.namespace)

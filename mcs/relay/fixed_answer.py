@@ -1,6 +1,9 @@
-"""The connection with which a tunnel handler responds to a question from another relay."""
+"""The connection with which a relay responds to a question from another relay, and its reader."""
 
 from __future__ import annotations
+
+from mcs.errors import Unavailable
+from mcs.ports import DuplexConnection
 
 
 class FixedAnswer:
@@ -25,3 +28,21 @@ class FixedAnswer:
 
     def abort(self) -> None:
         """Do nothing, because the answer holds no resources."""
+
+
+async def read_answer(connection: DuplexConnection, max_bytes: int) -> bytes:
+    """Return everything that the peer sends, and close the connection.
+
+    Raises:
+        Unavailable: The connection broke, or the answer is longer than `max_bytes`.
+    """
+    answer = bytearray()
+    try:
+        await connection.finish_writing()
+        while data := await connection.read():
+            answer += data
+            if len(answer) > max_bytes:
+                raise Unavailable(f"the answer is longer than {max_bytes} bytes")
+    finally:
+        await connection.close()
+    return bytes(answer)

@@ -11,7 +11,9 @@ from typing import Final, NamedTuple
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.names import Keys, split_placement_id
+from mcs.networking.alias_services import make_alias_name
 from mcs.networking.network_view import NETWORK_PODS, NetworkPod
+from mcs.networking.open_services import API_SERVER
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
 from mcs.runtime.overdue_proxies import parse_deadline_s
@@ -33,7 +35,10 @@ class PodIdentity(NamedTuple):
         account: The name of the pod's ServiceAccount.
         deadline_s: The Unix time at which the grace period of a deleted pod ends, or else None.
         source: The source cluster of a delegate, or "" for any other pod.
-        proxy: The uid of a delegate's proxy.
+        proxy: The uid of a delegate's proxy. The remaining attributes are set only for delegates.
+        created: The `creationTimestamp`.
+        uses_source_api: Whether the Service `kubernetes` leads to the source's API server.
+        peer_services: The Services through which the pod finds the other pods of its group.
     """
 
     namespace: str
@@ -47,6 +52,12 @@ class PodIdentity(NamedTuple):
     deadline_s: float | None
     source: str
     proxy: str
+    hostname: str = ""
+    subdomain: str = ""
+    is_ready: bool = False
+    created: str = ""
+    uses_source_api: bool = False
+    peer_services: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
@@ -112,6 +123,12 @@ class PodDirectory:
         self._changed.clear()
         await self._changed.wait()
 
+    async def identify_delegate(self, address: str, source: str) -> PodIdentity | None:
+        """Return the delegate of `source` at an address, or None for any other client."""
+        if await self.check_client(address, lambda found: [e.source for e in found] == [source]):
+            return next(iter(self.list_at(address)))
+        return None
+
     async def check_client(
         self, address: str, is_allowed: Callable[[Collection[PodIdentity]], bool]
     ) -> bool:
@@ -150,7 +167,7 @@ class PodDirectory:
             return None
         addresses = [status.pod_ip, *(item.ip for item in status.pod_ips or ())]
         owner = find_delegate_owner(Pod(metadata=metadata), self._keys)
-        return PodIdentity(
+        identity = PodIdentity(
             namespace=metadata.namespace,
             name=metadata.name,
             uid=metadata.uid,
@@ -162,6 +179,19 @@ class PodDirectory:
             deadline_s=parse_deadline_s(metadata),
             source=owner.source if owner else "",
             proxy=split_placement_id(owner.placement)[0] if owner else "",
+        )
+        if owner is None:
+            return identity
+        annotations = metadata.annotations or {}
+        aliases = annotations.get(self._keys.service_aliases_annotation, "").split(",")
+        peers = annotations.get(self._keys.peer_services_annotation, "").split(",")
+        return identity._replace(
+            hostname=spec.hostname,
+            subdomain=spec.subdomain,
+            is_ready=pod.is_ready,
+            created=metadata.creation_timestamp or "",
+            uses_source_api=make_alias_name(owner.source, API_SERVER) in aliases,
+            peer_services=tuple(filter(None, peers)),
         )
 
     def _on_change(self, before: PodIdentity | None, after: PodIdentity | None) -> None:

@@ -25,6 +25,7 @@ from mcs.relay.delegate_ports import (
     PodCheck,
     ReachabilityRequest,
 )
+from mcs.relay.fixed_answer import read_answer
 from mcs.runtime.workqueue import WorkQueue
 from mcs.tunnel.tunnels import Tunnels
 
@@ -125,15 +126,9 @@ class ReachabilityChecker:
 
     async def _request(self, target: str, pods: Sequence[CheckedPod]) -> list[int]:
         request = msgspec.msgpack.encode(ReachabilityRequest(tuple(pod.check for pod in pods)))
-        answer = b""
         async with asyncio.timeout(CHECK_TIMEOUT_S):
             connection = await self._tunnels.open(target, CHECK_TOPIC, request)
-            try:
-                await connection.finish_writing()
-                while len(answer) <= _MAX_ANSWER_BYTES and (data := await connection.read()):
-                    answer += data
-            finally:
-                await connection.close()
+            answer = await read_answer(connection, _MAX_ANSWER_BYTES)
         with contextlib.suppress(msgspec.DecodeError):
             if len(results := msgspec.msgpack.decode(answer, type=list[int])) == len(pods):
                 return results

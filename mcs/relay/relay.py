@@ -25,6 +25,7 @@ from mcs.settings import RELAY, SOURCE, TARGET
 ENDPOINT_REMOVAL_S: Final = 2.0
 # A relay stops this long before its grace period ends, so that it can still notify its peers.
 SHUTDOWN_S: Final = 5.0
+DRAIN_CHECK_S: Final = 0.25
 
 RELAY_CONTROLLERS: Final[tuple[tuple[str, RelayController], ...]] = (
     (SOURCE, lambda context: StandInListener(context).run()),
@@ -80,7 +81,7 @@ class Relay:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(context.settings.drain_s):
                 await context.clock.sleep(ENDPOINT_REMOVAL_S)
-                await context.tunnels.drain()
+                await self._wait_for_connections()
             return
         # The signal can arrive before the watch shows the deletion, so read the deadline only now.
         pod = context.pods.find_by_name(context.settings.namespace, context.pod_name)
@@ -90,4 +91,12 @@ class Relay:
             _logger.info("waiting up to %.0f s for the open connections to end", left_s)
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(left_s):
-                    await context.tunnels.drain()
+                    await self._wait_for_connections()
+
+    async def _wait_for_connections(self) -> None:
+        context = self._context
+        context.draining.set()
+        await context.tunnels.drain()
+        while context.direct_connections:
+            await context.clock.sleep(DRAIN_CHECK_S)
+            await context.tunnels.drain()

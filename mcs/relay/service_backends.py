@@ -51,8 +51,8 @@ class BackendChooser:
         self._policies = policies
         self._connection_numbers = itertools.count()
 
-    def choose(self, route: ServiceRoute, port: int) -> tuple[str, int]:
-        """Return the address and the port of a backend.
+    def choose(self, route: ServiceRoute, port: int) -> tuple[BackendEndpoint, int]:
+        """Return the endpoint and the port of a backend.
 
         Raises:
             ServiceRefused: No backend is ready, or NetworkPolicies allow none.
@@ -63,7 +63,7 @@ class BackendChooser:
             for backend in list_backends(
                 spec, self._services.get_slices(route.key), route.key.host, port
             )
-            if route.allows_any_address or self._find_pod(route.key, backend[0])
+            if route.allows_any_address or self.find_pod(route.key, backend[0])
         ]
         if not ready:
             raise ServiceRefused(
@@ -81,10 +81,10 @@ class BackendChooser:
         for endpoint, backend_port in ready:
             denial = self._find_denial(route, endpoint, backend_port)
             if not denial:
-                return endpoint.addresses[0], backend_port
+                return endpoint, backend_port
         raise ServiceRefused("network policy", denial)
 
-    def _find_pod(self, key: ServiceName, endpoint: BackendEndpoint) -> PodIdentity | None:
+    def find_pod(self, key: ServiceName, endpoint: BackendEndpoint) -> PodIdentity | None:
         """Return the endpoint's pod, if it is in the Service's namespace and has that address.
 
         Anyone who may write EndpointSlices can add any address to a Service.
@@ -97,7 +97,7 @@ class BackendChooser:
     def _find_denial(self, route: ServiceRoute, endpoint: BackendEndpoint, port: int) -> str:
         """Return which NetworkPolicies deny a connection to an endpoint, or "" if none do."""
         address, client = endpoint.addresses[0], route.client
-        named = self._find_pod(route.key, endpoint)
+        named = self.find_pod(route.key, endpoint)
         # A pod with the host's network counts as an address, and has no policies of its own.
         pods = [named] if named else self._pods.list_at(address)
         servers: list[PodIdentity | None] = [pod for pod in pods if not pod.has_host_network]

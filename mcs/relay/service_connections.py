@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -25,14 +26,20 @@ from mcs.ports import DuplexConnection
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Placement
 from mcs.relay.context import RelayContext
+from mcs.relay.delegate_ports import PodPortRequest
+from mcs.relay.fixed_answer import FixedAnswer
 from mcs.relay.pods import PodIdentity
 from mcs.relay.service_backends import BackendChooser, ServiceRoute
 from mcs.relay.service_requests import (
+    ELSEWHERE,
+    IN_TARGET,
+    ROUTE_TOPIC,
     SERVICE_TOPIC,
     ServiceConnectRequest,
     ServiceRefused,
     report_refusal,
 )
+from mcs.relay.service_states import STATES_TOPIC, ServiceStateReporter
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.runtime.informers.informer import Informer
 from mcs.runtime.informers.open_services import OpenServiceInformer, has_own_consent
@@ -56,16 +63,24 @@ _logger = logging.getLogger(__name__)
 
 
 class _TrackedConnection:
-    """A `DuplexConnection` to a backend, which reports when it has been closed or aborted."""
+    """A `DuplexConnection` to a backend, which reports when it has been closed or aborted.
+
+    The first read returns `prefix`, unless that is empty.
+    """
 
     def __init__(
-        self, connection: DuplexConnection, on_end: Callable[[_TrackedConnection], None]
+        self,
+        connection: DuplexConnection,
+        on_end: Callable[[_TrackedConnection], None],
+        prefix: bytes,
     ) -> None:
+        self._prefix = prefix
         self._connection = connection
         self._on_end = on_end
 
     async def read(self) -> bytes:
-        return await self._connection.read()
+        prefix, self._prefix = self._prefix, b""
+        return prefix or await self._connection.read()
 
     async def write(self, data: bytes) -> None:
         await self._connection.write(data)
@@ -129,6 +144,9 @@ class ServiceConnector:
             self._has_read_log,
         ]
         context.tunnels.add_handler(SERVICE_TOPIC, self._connect)
+        context.tunnels.add_handler(ROUTE_TOPIC, partial(self._connect, may_redirect=True))
+        reporter = ServiceStateReporter(self._services, self._runs_in)
+        context.tunnels.add_handler(STATES_TOPIC, reporter.answer)
 
     async def run(self) -> None:
         """Keep the caches current, and end connections that lose their permission."""
@@ -178,8 +196,12 @@ class ServiceConnector:
                 if (live is None or not live.decided) and self._context.pods.get(uid) is None:
                     ledger.remove_placements_of_proxy(uid)
 
-    async def _connect(self, target: str, payload: bytes) -> DuplexConnection:
+    async def _connect(
+        self, target: str, payload: bytes, *, may_redirect: bool = False
+    ) -> DuplexConnection:
         """Authorize a target's request, and return a connection to a backend.
+
+        With `may_redirect`, the result only names a backend that runs in the same target.
 
         Raises:
             ServiceRefused: The request is not allowed, or no backend accepts the connection.
@@ -193,16 +215,27 @@ class ServiceConnector:
         client = f"pod {proxy} in cluster {target}" if proxy else f"a client in cluster {target}"
         try:
             route = self._authorize(target, request)
-            backend = await self._dial(route, *self._backends.choose(route, request.port))
+            endpoint, port = self._backends.choose(route, request.port)
+            pod = self._backends.find_pod(route.key, endpoint) if may_redirect else None
+            if pod is not None and self._runs_in(pod.uid, target):
+                return FixedAnswer(
+                    IN_TARGET + msgspec.msgpack.encode(PodPortRequest(pod.uid, port))
+                )
+            backend = await self._dial(route, endpoint.addresses[0], port)
         except ServiceRefused as refusal:
             report_refusal(client, _describe_service(request), refusal)
             raise
         new = _Session(client, self._context.clock.monotonic())
         session = self._sessions.setdefault((target, request), new)
         session.needs_own_label |= route.allows_any_address
-        connection = _TrackedConnection(backend, session.connections.discard)
+        prefix = ELSEWHERE if may_redirect else b""
+        connection = _TrackedConnection(backend, session.connections.discard, prefix)
         session.connections.add(connection)
         return connection
+
+    def _runs_in(self, uid: str, target: str) -> bool:
+        placement = self._ledger.get_live_placement(uid)
+        return placement is not None and placement.target == target
 
     async def _wait_for_placement(self, target: str, uid: str) -> None:
         """Wait briefly if the target may have read the placement of a proxy before this relay."""

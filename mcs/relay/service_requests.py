@@ -12,6 +12,12 @@ from mcs.networking.open_services import ServiceName
 from mcs.runtime.counters import COUNTERS
 
 SERVICE_TOPIC: Final = "service"
+ROUTE_TOPIC: Final = "service-route"
+"""Like `SERVICE_TOPIC`, but the first byte from the source says where the backend runs."""
+IN_TARGET: Final = b"T"
+"""The backend runs in the requesting target. A `PodPortRequest` that names it follows."""
+ELSEWHERE: Final = b"S"
+"""The connection leads to the backend, whose data follows."""
 
 _logger = logging.getLogger(__name__)
 

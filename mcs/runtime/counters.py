@@ -17,6 +17,7 @@ CounterName = Literal[
     "events_dropped",
     "objects_skipped",
     "gateway_bytes",
+    "dns_queries",
     "service_connections_refused",
     "tunnel_sent_bytes",
     "tunnel_received_bytes",

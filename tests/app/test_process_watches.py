@@ -18,6 +18,7 @@ from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.sealing import PlainSealing
 from mcs.testing.tcp import MemoryTcpNetwork
+from mcs.testing.udp import MemoryUdpNetwork
 from mcs.testing.virtual_time import VirtualClock
 from mcs.tunnel.tunnels import Tunnels
 from tests.support.members import running
@@ -84,7 +85,13 @@ async def test_a_relay_has_no_duplicate_watches(roles):
         "c1", RELAY, bus=log, sealing=PlainSealing("c1"), clock=clock, draw_id=lambda: "id"
     )
     context = RelayContext(
-        settings, cluster=cluster, log=log, tunnels=tunnels, network=MemoryTcpNetwork(), clock=clock
+        settings,
+        cluster=cluster,
+        log=log,
+        tunnels=tunnels,
+        network=MemoryTcpNetwork(),
+        udp=MemoryUdpNetwork(),
+        clock=clock,
     )
     relay = Relay(context)
     async with running(relay):

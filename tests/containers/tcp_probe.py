@@ -33,6 +33,8 @@ def greet(host, port):
         with socket.create_connection((host, int(port)), timeout=20) as connection:
             connection.shutdown(socket.SHUT_WR)
             print(connection.makefile().read() or "clean end")
+    except socket.gaierror:
+        print("no such name")
     except OSError as error:
         # After a reset, `shutdown` fails with "not connected".
         is_reset = isinstance(error, ConnectionResetError) or "not connected" in str(error)

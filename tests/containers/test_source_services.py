@@ -33,11 +33,7 @@ CLIENT, PLAIN = "c1-default-client", "plain"
 SERVICES = "/api/v1/namespaces/default/services"
 ALIASES = "/api/v1/namespaces/mcs-system/services"
 LIMIT_S = 150
-START_POSTGRESQL = (
-    "initdb -D /tmp/data -U app -A trust --no-sync >/dev/null"
-    " && echo 'host all all all trust' >>/tmp/data/pg_hba.conf"
-    " && exec postgres -D /tmp/data -h '*' -k /tmp -c fsync=off -c cluster_name=source"
-)
+NO_SUCH_NAME = "no such name"
 
 
 def build_spec(*command, **container):
@@ -92,7 +88,7 @@ def federation():
         source, target = made.planes.values()
         await set_consent(source, "services")
         ready = {"tcpSocket": {"port": 5432}, "periodSeconds": 1}
-        database = build_spec("sh", "-c", START_POSTGRESQL, readinessProbe=ready)
+        database = build_spec("sh", "-c", postgresql.START_SCRIPT, readinessProbe=ready)
         database["securityContext"] = {"runAsUser": 65534}
         ready = {"tcpSocket": {"port": 7000}, "periodSeconds": 2}
         echo = build_spec(*PROBE, "serve", "7000", readinessProbe=ready)
@@ -125,9 +121,9 @@ async def probe(federation, *arguments, pod=CLIENT):
     return (await federation.planes["c2"].kubectl("exec", pod, "--", *PROBE, *arguments)).strip()
 
 
-async def expect_greeting(federation, host, expected, port="7000"):
+async def expect_greeting(federation, host, expected, port="7000", pod=CLIENT):
     await eventually(
-        lambda: probe(federation, "greet", host, port),
+        lambda: probe(federation, "greet", host, port, pod=pod),
         accept=lambda output: output == expected,
         what=f"the response {expected!r} from {host}",
         interval_s=1,
@@ -206,19 +202,26 @@ async def test_a_remote_pod_reaches_a_remote_backend_through_its_stand_in(federa
 @pytest.mark.parametrize("options", [[], ["--server-side", "--force-conflicts"]])
 async def test_the_owner_of_the_target_can_take_over_the_name_of_a_service(federation, options):
     source, target = federation.planes.values()
-    name = f"wanted-{len(options)}"
+    name, pod = f"wanted-{len(options)}", "c1-default-own-dns"
+    # Only a pod that does not use the relay's DNS server needs a name Service.
+    searches = [f"{prefix}cluster.local" for prefix in ("default.svc.", "svc.")]
+    config = {"nameservers": [target.machine.networks[0].host], "searches": searches}
+    spec = build_spec("sleep", "3600") | {"dnsPolicy": "None", "dnsConfig": config}
+    await source.apply([build_pod("own-dns", spec, REMOTE)])
+    await wait_until_ready(target, pod)
     await source.apply([build_service(name)])
-    await expect_greeting(federation, name, "echo-0")
+    await expect_greeting(federation, name, "echo-0", pod=pod)
 
     own = json.dumps(build_service(name, PLAIN, 5432))
     await target.kubectl("apply", *options, "-f", "-", stdin=own)
 
-    await expect_greeting(federation, name, PLAIN, "5432")
+    await expect_greeting(federation, name, PLAIN, "5432", pod=pod)
     await eventually(
-        lambda: source.kubectl("events", "--for", "pod/client"),
+        lambda: source.kubectl("events", "--for", "pod/own-dns"),
         accept=lambda events: f"does not reach Service {name}.default" in events,
         interval_s=1,
     )
+    assert await probe(federation, "greet", name, "7000") == "echo-0"
 
 
 async def test_other_pods_of_the_target_cannot_use_an_alias(federation):
@@ -260,6 +263,17 @@ async def test_the_agent_may_write_no_other_service_in_the_namespace_of_mcs(fede
         await agent.delete(f"{ALIASES}/mcs-relay?dryRun=All")
 
 
+async def test_the_agent_may_write_only_dns_zones_among_the_config_maps_of_mcs(federation):
+    agent = await federation.planes["c2"].api_for("mcs-system/mcs-agent")
+    path = "/api/v1/namespaces/mcs-system/configmaps"
+    await agent.create(f"{path}?dryRun=All", {"metadata": {"name": "mcs-dns-test"}})
+
+    with pytest.raises(ApiError, match="the agent of mcs may write only"):
+        await agent.create(f"{path}?dryRun=All", {"metadata": {"name": "nats"}})
+    with pytest.raises(ApiError, match="the agent of mcs may write only"):
+        await agent.delete(f"{path}/kube-root-ca.crt?dryRun=All")
+
+
 async def test_the_network_policies_of_the_source_apply(federation):
     source = federation.planes["c1"]
     for app, direction in (("echo", "Ingress"), ("client", "Egress")):
@@ -280,7 +294,9 @@ async def test_removing_the_label_resets_open_connections_and_refuses_new_ones(f
     await set_consent(source, None)
     try:
         assert await held == "reset"
-        assert await probe(federation, "greet", "echo", "7000") == "reset"
+        assert await probe(federation, "greet", "10.96.77.77", "7000") == "reset"
+        # The name must not lead to the target's decoy either.
+        await expect_greeting(federation, "db", NO_SUCH_NAME, "5432")
     finally:
         await set_consent(source, "services")
     await expect_greeting(federation, "echo", "echo-0")

@@ -19,6 +19,7 @@ from mcs.settings import SOURCE, TARGET, RelaySettings
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.sealing import PlainSealing
 from mcs.testing.tcp import MemoryTcpNetwork
+from mcs.testing.udp import MemoryUdpNetwork
 from mcs.tunnel.tunnels import Tunnels
 from tests.support.members import KEYS, USER_POD, Log, running
 from tests.support.service_objects import (
@@ -30,6 +31,7 @@ from tests.support.service_objects import (
 
 DB = ServiceName("default", "db")
 CLIENT, RELAY_PORT = "10.2.0.5", 20_000
+UPSTREAM = "10.96.0.10"
 CONTROLLERS = [
     (TARGET, lambda context: AliasListeners(context).run()),
     (SOURCE, lambda context: ServiceConnector(context).run()),
@@ -65,11 +67,12 @@ class Relays:
             name, "relay", bus=bus, sealing=PlainSealing(name), clock=clock, draw_id=lambda: name
         )
         return RelayContext(
-            RelaySettings(cluster=name),
+            RelaySettings(cluster=name, cluster_dns=(UPSTREAM,)),
             cluster=self.clusters[name],
             log=bus,
             tunnels=tunnels,
             network=MemoryTcpNetwork("relay"),
+            udp=MemoryUdpNetwork("relay"),
             clock=clock,
         )
 
@@ -82,11 +85,11 @@ class Relays:
         await self.add_delegate("delegate", CLIENT)
         await self.target.create(NAMESPACES, {"metadata": {"name": "mcs-system"}})
         await self.add_alias(DB)
-        relays = [
-            Relay(context, self.controllers.get(name, CONTROLLERS))
+        self.relays = {
+            name: Relay(context, self.controllers.get(name, CONTROLLERS))
             for name, context in self.contexts.items()
-        ]
-        await self.stack.enter_async_context(running(*relays))
+        }
+        await self.stack.enter_async_context(running(*self.relays.values()))
         return self
 
     async def __aexit__(self, *_):
@@ -113,9 +116,10 @@ class Relays:
         )
         return self.log.decide(placed, target="c2", source="c1")
 
-    async def add_delegate(self, name, address, source="c1", **spec):
+    async def add_delegate(self, name, address, source="c1", *, proxy="", labels=(), **spec):
         labels = {
-            KEYS.proxy_uid_label: self.proxy,
+            **dict(labels),
+            KEYS.proxy_uid_label: proxy or self.proxy,
             KEYS.attempt_label: "1",
             KEYS.source_label: source,
         }
@@ -125,7 +129,7 @@ class Relays:
         manifest = build_alias_manifest("c1", key, {5432: RELAY_PORT}, {}, KEYS)
         await self.target.create(SERVICES, manifest, namespace="mcs-system")
 
-    async def listen(self, name, address, port=5432):
+    async def listen(self, name, address, port=5432, cluster="c1"):
         """Start a server that sends its name, and then echoes."""
 
         async def serve(connection, _):
@@ -133,7 +137,7 @@ class Relays:
             while data := await connection.read():
                 await connection.write(data)
 
-        host = self.contexts["c1"].network.add_host(address)
+        host = self.contexts[cluster].network.add_host(address)
         await self.stack.enter_async_context(host.listen(port, serve))
 
     async def add_backend(self, name, address, namespace="default"):

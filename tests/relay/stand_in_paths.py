@@ -16,6 +16,7 @@ from mcs.settings import SOURCE, TARGET, RelaySettings
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.sealing import PlainSealing
 from mcs.testing.tcp import MemoryTcpNetwork
+from mcs.testing.udp import MemoryUdpNetwork
 from mcs.tunnel.tunnels import Tunnels
 from tests.tunnel.peers import Peers, read_all
 
@@ -76,6 +77,7 @@ class RelayCluster:
             log=bus,
             tunnels=tunnels,
             network=self.network,
+            udp=MemoryUdpNetwork(),
             clock=clock,
         )
         self._tasks.append(asyncio.create_task(Relay(context, _CONTROLLERS).run()))

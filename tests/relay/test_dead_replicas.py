@@ -17,6 +17,7 @@ from mcs.runtime.counters import COUNTERS
 from mcs.settings import SOURCE, RelaySettings
 from mcs.testing.sealing import PlainSealing
 from mcs.testing.tcp import MemoryTcpNetwork
+from mcs.testing.udp import MemoryUdpNetwork
 from mcs.tunnel.tunnels import Tunnels
 from tests.relay.stand_in_paths import RelayCluster
 from tests.tunnel.peers import Peers, accept_connections, transfer
@@ -36,6 +37,7 @@ def start_replica(peers, cluster, ip, controllers=RELAY_CONTROLLERS):
         log=bus,
         tunnels=tunnels,
         network=cluster.network.add_host(ip),
+        udp=MemoryUdpNetwork(),
         clock=clock,
     )
     peers.buses[tunnels] = bus

@@ -12,6 +12,7 @@ from mcs.relay.relay import ENDPOINT_REMOVAL_S, Relay
 from mcs.settings import SOURCE, TARGET, RelaySettings
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.sealing import PlainSealing
+from mcs.testing.udp import MemoryUdpNetwork
 from mcs.tunnel.tunnels import Tunnels
 from tests.tunnel.peers import Peers, accept_connections
 
@@ -31,6 +32,7 @@ async def run_relay(peers, controllers, **settings):
         tunnels=tunnels,
         network=None,
         pod_name="relay",
+        udp=MemoryUdpNetwork(),
         clock=peers.clock,
     )
     relay = Relay(context, controllers)

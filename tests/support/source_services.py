@@ -9,9 +9,13 @@ import msgspec
 from mcs.agent.copies import shared_services
 from mcs.agent.executor.executor import PlacementExecutor
 from mcs.agent.source_services.catalog import CatalogResponder
-from mcs.agent.source_services.controller import NOT_REACHABLE
+from mcs.agent.source_services.unreachable_services import NOT_REACHABLE
+from mcs.deployment.workloads import build_app_labels
 from mcs.errors import Forbidden, Invalid
 from mcs.kubernetes.kinds import EVENTS, NAMESPACES, PODS, SERVICES
+from mcs.names import RELAY_APP
+from mcs.networking.alias_services import DNS_SERVER, DNS_SERVER_LABELS
+from mcs.networking.dns_zones import ZONE_CONFIG_MAPS, parse_zone
 from mcs.settings import AgentSettings
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.support.copying_clusters import sealed
@@ -36,7 +40,7 @@ class AllocatingCluster(MemoryCluster):
         super().__init__(name, clock)
         self.is_relay_ready = True
         self.refused_names = set()
-        self._addresses = (f"10.96.200.{number}" for number in itertools.count(1))
+        self._addresses = (f"10.96.{200 + n // 250}.{1 + n % 250}" for n in itertools.count())
 
     async def create(self, kind, manifest, **options):
         if kind is not SERVICES or manifest["spec"].get("type") == "ExternalName":
@@ -59,9 +63,13 @@ class AllocatingCluster(MemoryCluster):
 
 
 class Clusters:
-    """A source `c1` that has opened the namespace `default`, and a target `c2`."""
+    """A source `c1` that has opened the namespace `default`, and a target `c2`.
 
-    def __init__(self):
+    With `has_dns=False`, the target's relay is of an earlier version, so pods get host aliases.
+    """
+
+    def __init__(self, *, has_dns=True):
+        self.has_dns = has_dns
         self.log = Log()
         self.source = Cluster(self.log)
         settings = AgentSettings(cluster="c1", relay=True, cluster_domain="source.example")
@@ -86,6 +94,7 @@ class Clusters:
     async def running(self):
         await open_namespace(self.source.cluster)
         await self.cluster.create(NAMESPACES, {"metadata": {"name": MCS}})
+        await self.add_relay_pod("relay", has_dns=self.has_dns)
         await create_service(self.cluster, "kubernetes", clusterIP="10.96.0.1", selector=None)
         async with self.source.running(self.source.ledger, self.source, self.catalog), self.agent:
             await self.start_target_agent()
@@ -113,18 +122,29 @@ class Clusters:
     async def end_pod(self, name="a"):
         await self.cluster.delete(PODS, f"c1-default-{name}", namespace="default", grace_s=0)
 
-    async def list_aliases(self):
+    async def list_aliases(self, *, with_dns=False):
         items = (await self.cluster.list(SERVICES, namespace=MCS)).items
-        return {item.metadata.annotations[KEYS.copy_of_annotation]: item for item in items}
+        aliases = {item.metadata.annotations[KEYS.copy_of_annotation]: item for item in items}
+        return aliases if with_dns else {k: v for k, v in aliases.items() if k != str(DNS_SERVER)}
+
+    async def get_zone(self):
+        return parse_zone(await self.cluster.get(ZONE_CONFIG_MAPS, "mcs-dns-c1", namespace=MCS))
+
+    async def add_relay_pod(self, name, *, has_dns):
+        labels = build_app_labels(RELAY_APP) | (DNS_SERVER_LABELS if has_dns else {})
+        manifest = {"metadata": {"name": name, "labels": labels}, "spec": USER_POD["spec"]}
+        await self.cluster.create(PODS, manifest, namespace=MCS)
 
     async def list_names(self):
         items = (await self.cluster.list(SERVICES, namespace="default")).items
         return {item.metadata.name: item.spec for item in items if item.metadata.labels}
 
-    async def list_warnings(self):
+    async def list_warnings(self, *, about_dns=False):
+        """Return the Events about single Services, or else those about the missing DNS server."""
         await asyncio.sleep(1)
         events = (await self.cluster.list(EVENTS)).items
-        return [event.message for event in events if event.reason == NOT_REACHABLE]
+        messages = [event.message for event in events if event.reason == NOT_REACHABLE]
+        return [message for message in messages if ("/etc/hosts" in message) is about_dns]
 
 
 def get_hosts(spec):

@@ -6,7 +6,7 @@ machine. The pod itself only sleeps.
 
 from mcs.deployment.workloads import build_app_labels, build_service
 from mcs.names import RELAY_APP, STAND_IN_PORT
-from mcs.networking.alias_services import RELAY_SELECTOR_LABELS
+from mcs.networking.alias_services import DNS_SERVER_LABELS, RELAY_SELECTOR_LABELS
 from tools.cluster.controlplane import ControlPlane
 
 NAMESPACE = "mcs-system"
@@ -24,7 +24,7 @@ async def route_services_to_machine(plane: ControlPlane) -> None:
         "metadata": {
             "name": RELAY_APP,
             "namespace": NAMESPACE,
-            "labels": build_app_labels(RELAY_APP) | RELAY_SELECTOR_LABELS,
+            "labels": build_app_labels(RELAY_APP) | RELAY_SELECTOR_LABELS | DNS_SERVER_LABELS,
         },
         "spec": {
             "serviceAccountName": RELAY_APP,

@@ -7,6 +7,12 @@ from tools.installation import debian_packages
 _VERSIONS = Path("/usr/lib/postgresql")
 SHARED_FOLDERS = ("/usr/share/postgresql", "/usr/share/zoneinfo")
 """The folders outside `/usr/lib` that the server reads."""
+START_SCRIPT = (
+    "initdb -D /tmp/data -U app -A trust --no-sync >/dev/null"
+    " && echo 'host all all all trust' >>/tmp/data/pg_hba.conf"
+    " && exec postgres -D /tmp/data -h '*' -k /tmp -c fsync=off -c cluster_name=source"
+)
+"""A shell script that runs a new database with the user `app`, and needs no password."""
 
 
 def locate() -> Path:

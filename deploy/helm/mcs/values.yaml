@@ -119,6 +119,9 @@ relay:
     limits: {memory: 512Mi}
   # Other options of `mcs relay`.
   options: {}
+    # IP address of this cluster's DNS server, which resolves all names of remote pods except those
+    # of open Services. Can be repeated. Default: the servers in /etc/resolv.conf.
+    # clusterDns: []
     # Maximum number of connections that each relay replica accepts from another cluster, and that
     # it opens to another cluster. Repeat the option to set limits for single clusters. Default:
     # 2560.

@@ -104,6 +104,11 @@ _SERVICE_COUNTERS: Final = {
         "reason",
         "Number of connections to the Services of a source that the relay refused or ended",
     ),
+    "dns_queries": (
+        "mcs_dns_queries",
+        "result",
+        "Number of queries that remote pods sent to the relay's DNS server",
+    ),
     "gateway_bytes": (
         "mcs_gateway_bytes",
         "service",

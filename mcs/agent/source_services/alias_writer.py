@@ -15,6 +15,8 @@ from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import SERVICES, Service
 from mcs.names import ALIAS_PORTS, RELAY_APP
 from mcs.networking.alias_services import (
+    DNS_SERVER,
+    DNS_SERVER_LABELS,
     RELAY_SELECTOR_LABELS,
     AliasService,
     build_alias_manifest,
@@ -107,6 +109,27 @@ class AliasWriter:
         }
         return alias.address if routed.issuperset(alias.relay_ports.values()) else ""
 
+    def is_current(self, source: str, service: OpenService) -> bool:
+        """Return whether the alias of a Service exists and needs no update."""
+        alias = self.get(source, service)
+        return (
+            alias is not None
+            and not alias.is_terminating
+            and sorted(alias.relay_ports) == service.tcp_ports
+            and all(len(self._port_users[port]) == 1 for port in alias.relay_ports.values())
+        )
+
+    def get_settling_s(self) -> float | None:
+        """Return the time until the next alias counts as routed, or None if none is settling."""
+        settled_s = self._clock.monotonic() - SETTLE_S
+        left_s = (
+            since_s - settled_s
+            for slices in self._routed_since_s.values()
+            for ports in slices.values()
+            for since_s in ports.values()
+        )
+        return min((each for each in left_s if each > 0), default=None)
+
     async def write(self, source: str, service: OpenService) -> str:
         """Create or update the alias of a Service, and return why that is impossible, or "".
 
@@ -171,7 +194,7 @@ class AliasWriter:
         selector = {key: labels.get(key) for key in RELAY_SELECTOR_LABELS}
         patch = {
             "metadata": {"uid": alias.uid, "resourceVersion": alias.resource_version},
-            "spec": {"ports": build_alias_ports(ports), "selector": selector},
+            "spec": {"ports": build_alias_ports(alias.original, ports), "selector": selector},
         }
         await self._cluster.patch(SERVICES, alias.name, patch, namespace=self._namespace)
 
@@ -184,6 +207,8 @@ class AliasWriter:
         self, source: str, service: OpenService, ports: dict[int, int], labels: dict[str, str]
     ) -> None:
         selector = build_app_labels(RELAY_APP) | labels
+        if service.key == DNS_SERVER:
+            selector |= DNS_SERVER_LABELS
         manifest = build_alias_manifest(source, service.key, ports, selector, self._keys)
         # With the same cluster IP, the alias also serves clients that read the address of the
         # Service from the source's API. The API server refuses an address that is in use or that is

@@ -9,24 +9,29 @@ from __future__ import annotations
 import asyncio
 import hashlib
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping
-from typing import Final
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any, Final
 
 import msgspec
 
 from mcs.agent.context import AgentContext
-from mcs.kubernetes.kinds import Object, Pod, Service
+from mcs.kubernetes.kinds import NETWORK_POLICIES, NetworkPolicy, Object, Pod, Service
 from mcs.kubernetes.objects.shared_services import HEADLESS
 from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
+from mcs.networking.network_policies import Labels
 from mcs.networking.open_services import (
     API_SERVER,
     EXTERNAL_NAME,
     OpenService,
     ServiceName,
     list_client_ports,
+    list_endpoints,
 )
+from mcs.networking.source_policies import LabeledPod, SourcePolicies, select_policies_of_pods
 from mcs.projections.ledger import Ledger
 from mcs.runtime.endless_tasks import EndlessTaskGroup
+from mcs.runtime.informers.cilium import CiliumInformer
+from mcs.runtime.informers.informer import Informer
 from mcs.runtime.informers.open_services import OpenServiceInformer
 
 CATALOG_TOPIC: Final = "open-services"
@@ -40,10 +45,12 @@ class CatalogRequest(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         version: The version of the catalog that the target already has.
         proxies: The uids of the proxies whose delegates the target is about to create.
+        for_dns: Whether the target has a DNS server, for which the catalog has more entries.
     """
 
     version: str = ""
     proxies: tuple[str, ...] = ()
+    for_dns: bool = False
 
 
 class CatalogResponse(msgspec.Struct, frozen=True, kw_only=True):
@@ -53,12 +60,14 @@ class CatalogResponse(msgspec.Struct, frozen=True, kw_only=True):
         domain: The cluster domain of the source.
         services: The catalog, or None if the target already has this version.
         peers: For each requested proxy, the Services through which its pod finds its peers.
+        policies: The NetworkPolicies between the pods in the target. They belong to `services`.
     """
 
     version: str
     domain: str
     services: list[OpenService] | None = None
     peers: dict[str, list[str]] = {}
+    policies: SourcePolicies = SourcePolicies()
 
 
 class _LabelIndex:
@@ -86,16 +95,28 @@ class CatalogResponder:
         self._ledger = ledger
         self._ready = ready
         self._services = OpenServiceInformer(context.cluster, context.clock, context.namespaces)
+        self._policies: Informer[NetworkPolicy, dict[str, Any]] = Informer(
+            context.cluster, NETWORK_POLICIES, context.clock, keep=lambda policy: policy.spec
+        )
+        self._cilium = CiliumInformer(
+            context.cluster, context.clock, context.namespaces, context.settings.lease.namespace
+        )
 
     async def run(self) -> None:
         """Watch the Services and respond to requests until cancelled."""
         async with EndlessTaskGroup() as tasks:
-            tasks.create_task(self._services.run())
+            for cache in self._services, self._policies, self._cilium:
+                tasks.create_task(cache.run())
             tasks.create_task(self._context.sealed.answer(CATALOG_TOPIC, self._handle_request))
 
     async def _handle_request(self, target: str, payload: bytes) -> bytes:
         request = msgspec.msgpack.decode(payload, type=CatalogRequest)
-        for event in (self._ready, *self._services.synced):
+        for event in (
+            self._ready,
+            *self._services.synced,
+            self._policies.synced,
+            self._cilium.synced,
+        ):
             await event.wait()
         placements = [self._ledger.placements[id] for id in self._ledger.living.get(target, ())]
         proxies = self._context.pods.proxies
@@ -104,23 +125,56 @@ class CatalogResponder:
             for item in placements
             if item.holds_capacity and item.uid in proxies
         }
-        services = self._list_services(target, placed)
+        pods = {
+            uid: LabeledPod(pod.metadata.namespace, pod.metadata.labels or {})
+            for uid, pod in placed.items()
+        }
+        policies = self._select_policies(pods.values()) if request.for_dns else SourcePolicies()
+        # The target finds the other pods that run there by itself, and uses their real addresses.
+        direct = placed.keys() - policies.find_restricted(pods)
+        services = self._list_services(target, placed, direct)
+        if not request.for_dns:
+            services = [item for item in services if not item.has_generated_host]
         needs_api_server = any(item.uses_source_identity for item in placements)
         if needs_api_server and (api_server := self._describe_api_server(target)):
             services.insert(0, api_server)
         del services[MAX_CATALOG_SIZE:]
-        version = hashlib.blake2b(msgspec.msgpack.encode(services), digest_size=16).hexdigest()
+        content = msgspec.msgpack.encode((services, policies))
+        version = hashlib.blake2b(content, digest_size=16).hexdigest()
+        is_known = version == request.version
         requested = [placed[uid] for uid in {*request.proxies} if uid in placed]
         return msgspec.msgpack.encode(
             CatalogResponse(
                 version=version,
                 domain=self._context.settings.cluster_domain,
-                services=None if version == request.version else services,
+                services=None if is_known else services,
+                policies=SourcePolicies() if is_known else policies,
                 peers=self._find_peer_services(target, requested, placed),
             )
         )
 
-    def _list_services(self, target: str, placed: Mapping[str, Pod]) -> list[OpenService]:
+    def _select_policies(self, pods: Collection[LabeledPod]) -> SourcePolicies:
+        """Return the NetworkPolicies that isolate any of these pods."""
+        labels: defaultdict[str, list[Labels]] = defaultdict(list)
+        for pod in pods:
+            labels[pod.namespace].append(pod.labels)
+        specs: dict[str, list[dict[str, Any]]] = {}
+        namespace_labels: dict[str, dict[str, str]] = {}
+        for name in sorted(labels):
+            candidates = self._policies.objects.get(name, {}).values()
+            if selected := select_policies_of_pods(candidates, labels[name]):
+                specs[name] = selected
+            if namespace := self._context.namespaces.get(name):
+                namespace_labels[name] = namespace.metadata.labels or {}
+        if not specs:
+            return SourcePolicies()
+        return SourcePolicies(
+            specs=specs, namespace_labels=namespace_labels, uses_cilium=self._cilium.is_active
+        )
+
+    def _list_services(
+        self, target: str, placed: Mapping[str, Pod], direct: Collection[str]
+    ) -> list[OpenService]:
         """Return the open Services, starting with the namespaces that have pods in the target."""
         indexes: defaultdict[str, _LabelIndex] = defaultdict(_LabelIndex)
         for proxy in placed.values():
@@ -129,44 +183,60 @@ class CatalogResponder:
         for service in self._services.list_open(target):
             index = indexes.get(service.metadata.namespace)
             is_copied = index is not None and index.is_selected_by(service)
-            services += self._describe(_get_name(service), target, placed, is_copied=is_copied)
+            services.append(entry := self._describe(service, target, is_copied=is_copied))
+            if entry.is_headless:
+                services += self._describe_pods(entry, service, placed, direct)
         return sorted(
             services,
             key=lambda item: (item.key.namespace not in indexes, bool(item.key.host), item.key),
         )
 
-    def _describe(
-        self, key: ServiceName, target: str, placed: Collection[str], *, is_copied: bool
-    ) -> Iterator[OpenService]:
-        """Yield the entry of a Service, and those of its named pods if the Service is headless."""
+    def _describe(self, service: Service, target: str, *, is_copied: bool) -> OpenService:
+        """Return the entry of an open Service."""
+        key = _get_name(service)
         resolved = self._services.resolve(key, target)
         if resolved is None:
-            return
-        destination, service = resolved
-        spec, slices = service.spec, self._services.get_slices(destination)
+            # The name leads to a closed Service. The entry hides a target's Service of this name.
+            return OpenService(key=key)
+        destination, spec = resolved[0], resolved[1].spec
         if spec.type == EXTERNAL_NAME:
-            yield OpenService(key=key, external_name=spec.external_name or "")
-            return
-        ports = list_client_ports(spec, slices)
-        cluster_ip = (spec.cluster_ip or "") if destination == key else ""
-        yield OpenService(key=key, ports=ports, cluster_ip=cluster_ip, is_copied=is_copied)
-        if cluster_ip != HEADLESS:
-            return
-        # The copy of the Service resolves the names of the pods that run in the target.
-        hosts = {
-            endpoint.hostname: endpoint.is_ready
-            for item in slices
-            for endpoint in item.endpoints or ()
-            if endpoint.hostname and endpoint.pod_uid not in placed
-        }
-        for host, is_ready in hosts.items():
-            yield OpenService(
-                key=key._replace(host=host),
-                ports=ports,
+            return OpenService(key=key, external_name=spec.external_name or "")
+        ports = list_client_ports(spec, self._services.get_slices(destination))
+        if destination != key:
+            return OpenService(key=key, ports=ports, canonical_name=destination)
+        is_headless = spec.cluster_ip == HEADLESS
+        return OpenService(
+            key=key,
+            ports=ports,
+            cluster_ip=spec.cluster_ip or "",
+            is_copied=is_copied,
+            selector=spec.selector if is_headless else None,
+            publishes_unready=is_headless and bool(spec.publish_not_ready_addresses),
+            srv_ports=spec.ports or () if is_headless else (),
+        )
+
+    def _describe_pods(
+        self, entry: OpenService, service: Service, placed: Collection[str], direct: Collection[str]
+    ) -> Iterable[OpenService]:
+        """Return an entry for each pod of a headless Service, except for the pods in `direct`."""
+        slices = self._services.get_slices(entry.key)
+        endpoints = [*list_endpoints(service.spec, slices)]
+        # While a StatefulSet replaces a pod, two endpoints can have its name. The ready one counts.
+        endpoints.sort(key=lambda item: item[0].is_ready)
+        return {
+            endpoint.host: OpenService(
+                key=entry.key._replace(host=endpoint.host),
+                ports=entry.ports,
                 cluster_ip=HEADLESS,
-                is_ready=is_ready,
-                is_copied=is_copied,
+                is_ready=endpoint.is_ready,
+                is_copied=entry.is_copied,
+                srv_ports=ports,
+                has_generated_host=not endpoint.hostname,
+                proxy=endpoint.pod_uid if endpoint.pod_uid in placed else "",
             )
+            for endpoint, ports in endpoints
+            if endpoint.pod_uid not in direct
+        }.values()
 
     def _describe_api_server(self, target: str) -> OpenService | None:
         """Return the entry of the Service `kubernetes`, unless it is open to every pod anyway."""

@@ -1,36 +1,32 @@
-"""The choice of the alias Services and name Services that a target maintains for one source."""
+"""The choice of the alias Services that a target maintains for one source."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 
-from mcs.agent.source_services.name_writer import DnsRecord
-from mcs.networking.alias_services import AliasService, make_alias_name
-from mcs.networking.open_services import (
-    BackendConditions,
-    BackendEndpoint,
-    OpenService,
-    ServiceName,
-)
+from mcs.kubernetes.kinds import ServicePort
+from mcs.networking.alias_services import DNS_PORT, DNS_SERVER, AliasService, make_alias_name
+from mcs.networking.open_services import OpenService, ServiceName
 from mcs.networking.source_services import ServiceClient, rank_services
 
 # Each alias Service takes a cluster IP of the target, and each of its ports takes a relay port.
-MAX_ALIASES_PER_SOURCE: Final = 256
-MAX_PORTS_PER_SOURCE: Final = 1_000
+MAX_ALIASES_PER_SOURCE: Final = 2_000
+MAX_PORTS_PER_SOURCE: Final = 4_000
 # Each Service adds about 1 KiB of host aliases and variables to a container.
 MAX_SERVICES_PER_POD: Final = 64
-MAX_EXTERNAL_NAMES_PER_NAMESPACE: Final = 64
 
 NO_TCP_PORT: Final = "it declares no TCP port"
-POD_LIMIT: Final = f"a pod gets at most {MAX_SERVICES_PER_POD} Services"
+POD_LIMIT: Final = f"a pod gets host aliases for at most {MAX_SERVICES_PER_POD} Services"
 SOURCE_LIMIT: Final = (
     f"a source gets at most {MAX_ALIASES_PER_SOURCE} Services with {MAX_PORTS_PER_SOURCE} ports"
 )
+DNS_SERVICE: Final = OpenService(key=DNS_SERVER, ports=(ServicePort(port=DNS_PORT),))
+"""The original of the alias that leads to the relay's DNS server."""
 
 
 class ServiceSelection(NamedTuple):
-    """The Services for which a new delegate gets host aliases, and why it lacks each other one."""
+    """The Services whose addresses go into a delegate's spec, and why others are unreachable."""
 
     services: list[OpenService]
     left_out: dict[ServiceName, str]
@@ -50,12 +46,14 @@ class AliasPlan:
         self._source = source
         self._catalog = {service.key: service for service in catalog}
         self._port_count = 0
+        # The pods of a workload are equal clients, and there can be thousands of them.
+        self._selections: dict[ServiceClient, ServiceSelection] = {}
 
     def keep(self, aliases: Collection[AliasService]) -> None:
         """Keep existing aliases if the limits allow it, even if their Services are closed by now.
 
-        A pod's host aliases cannot change. If the address of the alias were released, the pod could
-        reach an unrelated Service that gets the address later.
+        The addresses in a pod's spec cannot change. If the address of the alias were released, the
+        pod could reach an unrelated Service that gets the address later.
         """
         # Reserve the existing ports first, so that the new ports of one Service displace no alias.
         for alias in aliases:
@@ -75,16 +73,44 @@ class AliasPlan:
         self.wanted[name] = service
         return ""
 
+    def add_dns_server(self) -> None:
+        """Add the alias of the relay's DNS server, which does not count toward the limits."""
+        self.wanted[make_alias_name(self._source, DNS_SERVER)] = DNS_SERVICE
+
     def add_client(self, client: ServiceClient) -> ServiceSelection:
-        """Add the aliases for a new delegate, and return them."""
-        selection = ServiceSelection([], {})
+        """Add the aliases that a new delegate names or gets in its spec, and return them."""
+        if client in self._selections:
+            return self._selections[client]
+        selection = self._selections[client] = ServiceSelection([], {})
         for service in rank_services(self._catalog.values(), client):
             is_full = len(selection.services) >= MAX_SERVICES_PER_POD
-            if problem := POD_LIMIT if is_full else self.add(service):
+            has_variables = service.key.namespace == client.namespace and not service.is_headless
+            is_needed = client.depends_on(service.key) or (has_variables and not is_full)
+            if client.uses_relay_dns and not is_needed:
+                continue
+            if problem := POD_LIMIT if is_full and not client.uses_relay_dns else self.add(service):
                 selection.left_out[service.key] = problem
             else:
                 selection.services.append(service)
         return selection
+
+    def add_all(self, existing: Collection[str]) -> dict[ServiceName, str]:
+        """Add the aliases for the DNS server's names, and return what is missing.
+
+        At the limits, Services come before the pods of headless Services, and a new Service does
+        not displace an alias whose name is in `existing`.
+        """
+
+        def rank(service: OpenService) -> tuple[bool, bool]:
+            key = service.key
+            return bool(key.host), make_alias_name(self._source, key) not in existing
+
+        problems = {
+            service.key: self.add(service)
+            for service in sorted(self._catalog.values(), key=rank)
+            if service.canonical_name is None
+        }
+        return {key: problem for key, problem in problems.items() if problem == SOURCE_LIMIT}
 
     def add_namespaces(self, namespaces: Collection[str]) -> dict[ServiceName, str]:
         """Add the aliases for the name Services of these namespaces, and return what is missing."""
@@ -92,7 +118,7 @@ class AliasPlan:
             key: self.add(service)
             for key, service in self._catalog.items()
             if key.namespace in namespaces
-            and not (service.external_name or service.needs_identity)
+            and not (service.external_name or service.needs_identity or service.has_generated_host)
             and not (service.is_headless and service.is_copied)
         }
         return {key: problem for key, problem in problems.items() if problem == SOURCE_LIMIT}
@@ -104,44 +130,3 @@ class AliasPlan:
             return False
         self.kept[name], self._port_count = port_count, total
         return True
-
-
-def plan_dns_records(
-    services: Iterable[OpenService],
-    find_alias: Callable[[OpenService], AliasService | None],
-    alias_domain: str,
-) -> Mapping[ServiceName, DnsRecord]:
-    """Return what the name Services of one namespace must resolve to.
-
-    Args:
-        services: The open Services of the namespace.
-        find_alias: Returns the existing alias of a Service.
-        alias_domain: The DNS suffix of the Services in the namespace of mcs.
-    """
-    external: dict[ServiceName, DnsRecord] = {}
-    records: dict[ServiceName, DnsRecord] = {}
-    hosts: dict[ServiceName, list[BackendEndpoint]] = {}
-    for service in services:
-        key = service.key
-        if service.is_copied or service.needs_identity:
-            continue
-        if service.external_name:
-            if len(external) < MAX_EXTERNAL_NAMES_PER_NAMESPACE:
-                external[key] = DnsRecord(service.external_name)
-        elif (alias := find_alias(service)) is None:
-            continue
-        elif not service.is_headless:
-            records[key] = DnsRecord(f"{alias.name}.{alias_domain}")
-        else:
-            endpoint = BackendEndpoint(
-                addresses=(alias.address,),
-                conditions=BackendConditions(ready=service.is_ready),
-                hostname=key.host or None,
-            )
-            if key.host:
-                hosts.setdefault(key._replace(host=""), []).append(endpoint)
-            else:
-                records[key] = DnsRecord(endpoints=(endpoint,))
-    # As in the source, a headless Service with named pods resolves to one address for each pod.
-    by_host = {key: DnsRecord(endpoints=tuple(endpoints)) for key, endpoints in hosts.items()}
-    return external | records | by_host

@@ -86,11 +86,12 @@ def run_until_stopped(
 
 def to_agent_settings(options: dict[str, Any]) -> AgentSettings:
     """Convert a command's options to the settings of an agent."""
-    from mcs.adapters.process.cluster_domain import detect_cluster_domain
+    from mcs.adapters.process.cluster_domain import detect_cluster_domain, detect_search_domains
     from mcs.settings import AgentSettings
 
     derived = {
         "cluster_domain": options.get("cluster_domain") or detect_cluster_domain(),
+        "search_domains": detect_search_domains(),
         "roles": list_roles(options),
         "lease": {"namespace": options["namespace"]},
         "labels": dict(each.split("=", 1) for each in options.get("labels", ())),
@@ -100,9 +101,14 @@ def to_agent_settings(options: dict[str, Any]) -> AgentSettings:
 
 def to_relay_settings(options: dict[str, Any]) -> RelaySettings:
     """Convert a command's options to the settings of a relay."""
+    from mcs.adapters.process.cluster_domain import detect_name_servers
     from mcs.settings import RelaySettings
 
-    return msgspec.convert({**options, "roles": list_roles(options)}, RelaySettings)
+    derived = {
+        "cluster_dns": options.get("cluster_dns") or detect_name_servers(),
+        "roles": list_roles(options),
+    }
+    return msgspec.convert({**options, **derived}, RelaySettings)
 
 
 def list_roles(options: dict[str, Any]) -> tuple[str, ...]:

@@ -177,7 +177,7 @@ def find_unknown_network_plugin(facts: PlatformFacts) -> Iterator[str]:
 
 
 def find_service_quotas(facts: PlatformFacts) -> Iterator[str]:
-    """Yield the ResourceQuotas that count the alias Services or name Services of mcs."""
+    """Yield the ResourceQuotas that count the alias Services or the copied Services of mcs."""
     for quota in facts.quotas:
         namespace = quota.metadata.namespace
         counts_services = {"services", "count/services"} & {*(quota.spec.get("hard") or ())}

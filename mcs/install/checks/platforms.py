@@ -161,7 +161,8 @@ PLATFORM_RULES: Final = (
         (TARGET, RELAY),
         signs.find_service_quotas,
         "ResourceQuota {found} also counts the Services that mcs creates for remote pods",
-        "allow one more Service in the quota for each Service that a source opens to this cluster",
+        "in the namespace of mcs, allow one Service for each Service that a source opens to this "
+        "cluster. In other namespaces, allow one for each Service that selects remote pods",
     ),
 )
 

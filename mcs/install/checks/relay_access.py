@@ -29,7 +29,8 @@ from mcs.settings import RELAY, TARGET
 
 _EFFECTS: Final = {
     "Ingress": "connections from the relay, so clients in a source cannot reach their remote pods",
-    "Egress": "connections to the relay, so remote pods cannot reach the Services of their source",
+    "Egress": "connections to the relay or its DNS server, so remote pods cannot use the Services "
+    "of their source as local pods do",
 }
 
 
@@ -87,8 +88,14 @@ def _find_missing_rules(facts: PlatformFacts, namespace: str) -> Iterator[tuple[
     if ingress and not is_ingress_allowed([{"ingress": rules}], namespace, relay, 0):
         yield "Ingress", {"from": peers}
     egress = select_isolating_policies(specs, delegate, "Egress")
-    if not is_egress_allowed(egress, namespace, relay, ALIAS_PORTS[0]):
-        ports = [{"port": ALIAS_PORTS[0], "endPort": ALIAS_PORTS[-1]}]
+    protocols = "TCP", "UDP"
+    if not all(
+        is_egress_allowed(egress, namespace, relay, ALIAS_PORTS[0], protocol=p) for p in protocols
+    ):
+        ports = [
+            {"protocol": protocol, "port": ALIAS_PORTS[0], "endPort": ALIAS_PORTS[-1]}
+            for protocol in protocols
+        ]
         yield "Egress", {"to": peers, "ports": ports}
 
 

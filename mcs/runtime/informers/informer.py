@@ -23,6 +23,7 @@ class Informer(Generic[T, V]):
         keep: Returns the value to cache for an object, or None to ignore the object.
         on_change: Receives the old value (None if created) and the new value (None if deleted) of
             each change. It must not block or raise.
+        namespace: The only namespace to watch, or "" for all namespaces.
         labels: A label selector.
         fields: A field selector.
 
@@ -39,6 +40,7 @@ class Informer(Generic[T, V]):
         *,
         keep: Callable[[T], V | None],
         on_change: Callable[[V | None, V | None], None] = lambda _before, _after: None,
+        namespace: str = "",
         labels: str = "",
         fields: str = "",
     ) -> None:
@@ -46,7 +48,13 @@ class Informer(Generic[T, V]):
         self._keep = keep
         self._on_change = on_change
         self._reflector = Reflector(
-            cluster, kind.keeping(self._to_entry), clock, self, labels=labels, fields=fields
+            cluster,
+            kind.keeping(self._to_entry),
+            clock,
+            self,
+            namespace=namespace,
+            labels=labels,
+            fields=fields,
         )
         self.synced = self._reflector.synced
 

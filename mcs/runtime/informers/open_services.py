@@ -6,7 +6,7 @@ each connection. Both therefore apply the same rules.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Hashable, Iterator
 from typing import Final
 
 import msgspec
@@ -40,7 +40,10 @@ class OpenServiceInformer:
 
     def __init__(self, cluster: Cluster, clock: Clock, namespaces: NamespaceInformer) -> None:
         self._namespaces = namespaces
-        self._services = Informer(cluster, SERVICES, clock, keep=_trim_metadata)
+        self._change_count = 0
+        self._services = Informer(
+            cluster, SERVICES, clock, keep=_trim_metadata, on_change=self._on_service
+        )
         self._slices = Informer(
             cluster, BACKEND_SLICES, clock, keep=lambda item: item, on_change=self._on_slice
         )
@@ -52,6 +55,11 @@ class OpenServiceInformer:
         async with EndlessTaskGroup() as tasks:
             tasks.create_task(self._services.run())
             tasks.create_task(self._slices.run())
+
+    def get_version(self) -> Hashable:
+        """Return a value that changes with any Service, EndpointSlice or Namespace."""
+        namespaces = map(self._namespaces.get, self._services.objects)
+        return self._change_count, *(each and each.metadata.resource_version for each in namespaces)
 
     def get(self, key: ServiceName) -> Service | None:
         """Return the Service that a name belongs to, whether or not the Service is open."""
@@ -100,7 +108,11 @@ class OpenServiceInformer:
             key = following
         return None
 
+    def _on_service(self, _before: Service | None, _after: Service | None) -> None:
+        self._change_count += 1
+
     def _on_slice(self, before: BackendSlice | None, after: BackendSlice | None) -> None:
+        self._change_count += 1
         if before is not None:
             slices = self._slices_by_service[_get_service_key(before)]
             del slices[before.metadata.name]

@@ -2,7 +2,11 @@
 
 import pytest
 
-from mcs.adapters.process.cluster_domain import detect_cluster_domain
+from mcs.adapters.process.cluster_domain import (
+    detect_cluster_domain,
+    detect_name_servers,
+    detect_search_domains,
+)
 
 
 @pytest.mark.parametrize(
@@ -18,3 +22,12 @@ def test_only_the_search_path_of_a_kubelet_reveals_the_domain(tmp_path, search, 
 
     assert detect_cluster_domain(path) == domain
     assert detect_cluster_domain(tmp_path / "missing") == "cluster.local"
+
+
+def test_the_name_servers_and_the_search_domains_of_the_node_are_detected(tmp_path):
+    path = tmp_path / "resolv.conf"
+    search = "search mcs-system.svc.k8s svc.k8s k8s ec2.internal Corp.Example. ."
+    path.write_text(f"{search}\nnameserver 10.96.0.10\n#nameserver 1.1.1.1\nnameserver fd00::a\n")
+
+    assert detect_search_domains(path) == ("ec2.internal", "corp.example")
+    assert detect_name_servers(path) == ("10.96.0.10", "fd00::a")

@@ -1,24 +1,19 @@
-"""The aliases and names of a source's Services in a target, with two in-memory clusters."""
+"""The aliases and the DNS zone of a source's Services in a target, with two in-memory clusters."""
 
 import asyncio
 
-import msgspec
 import pytest
 
-from mcs.agent.copies import shared_services
-from mcs.agent.source_services import alias_writer, plan
+from mcs.agent.source_services import plan
 from mcs.agent.source_services.alias_writer import SETTLE_S
-from mcs.agent.source_services.catalog import CATALOG_TOPIC, CatalogResponse
 from mcs.agent.source_services.controller import IDLE_POLL_S, LINGER_S, POLL_S
-from mcs.events.observations import DelegateDelayed
-from mcs.kubernetes.kinds import PODS, SERVICES, ServicePort
-from mcs.networking.open_services import BACKEND_SLICES, OpenService, ServiceName
-from tests.support.copying_clusters import CONFIG, env
+from mcs.errors import Forbidden
+from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS, SERVICES
+from mcs.networking.alias_services import DNS_SERVER
+from mcs.networking.dns_zones import ZONE_CONFIG_MAPS
 from tests.support.members import KEYS, USER_POD
 from tests.support.service_objects import (
-    OPEN_TO_C2,
     build_endpoint,
-    create_external_name,
     create_service,
     open_namespace,
     set_endpoints,
@@ -26,347 +21,243 @@ from tests.support.service_objects import (
 from tests.support.source_services import MCS, Clusters, get_hosts, get_variables, with_command
 from tools.polling import eventually
 
-DB_NAMES = ["db", "db.default", "db.default.svc", "db.default.svc.source.example"]
+UPDATE_S = POLL_S + SETTLE_S + 1
+RELAY_PORTS = {"port": 20_000, "endPort": 29_999}
 
 
-@pytest.fixture(autouse=True)
-def _poll_copies_rarely(quick, monkeypatch):
-    monkeypatch.setattr(shared_services, "POLL_S", 20.0)
+async def restrict_egress(cluster, rules):
+    spec = {"podSelector": {}, "policyTypes": ["Egress"], "egress": rules}
+    manifest = {"metadata": {"name": "egress"}, "spec": spec}
+    await cluster.create(NETWORK_POLICIES, manifest, namespace="default")
 
 
-async def test_a_delegate_gets_the_usual_names_and_variables_of_the_open_services():
+async def test_a_delegate_uses_the_relays_dns_server_and_takes_nothing_from_its_namespace():
     async with Clusters().running() as pair:
-        await pair.serve(ports=[{"name": "sql", "port": 5432}, {"port": 53, "protocol": "UDP"}])
-        await pair.serve("by-hand", selector=None)
-        await pair.serve("labeled", selector=None, metadata={"labels": OPEN_TO_C2})
-        await open_namespace(pair.source.cluster, "data", target="ALL")
+        await pair.serve()
+        await open_namespace(pair.source.cluster, "data")
         await pair.serve("minio", namespace="data")
-        await open_namespace(pair.source.cluster, "private", target="c3")
-        await pair.serve("vault", namespace="private")
 
         spec = await pair.start_pod()
 
-        aliases, hosts = await pair.list_aliases(), get_hosts(spec)
-        assert aliases.keys() == {"db.default", "labeled.default", "minio.data"}
-        address = aliases["db.default"].spec.cluster_ip
-        assert [name for name in hosts if hosts[name] == address] == DB_NAMES
-        assert "minio.data.svc" in hosts
-        assert "minio" not in hosts
-        assert [port.port for port in aliases["db.default"].spec.ports] == [5432]
-        assert len({alias.spec.ports[0].target_port for alias in aliases.values()}) == 3
-        variables = get_variables(spec)
-        assert variables["DB_SERVICE_HOST"] == address
-        assert variables["DB_SERVICE_PORT_SQL"] == "5432"
-        assert variables["DB_PORT"] == f"tcp://{address}:5432"
-        assert variables["DB_PORT_53_UDP_PROTO"] == "udp"
-        assert "MINIO_SERVICE_HOST" not in variables
+        aliases = await pair.list_aliases(with_dns=True)
+        server = aliases.pop(str(DNS_SERVER)).spec
+        assert {(port.port, port.protocol) for port in server.ports} == {(53, "TCP"), (53, "UDP")}
+        assert (spec["dnsPolicy"], spec["dnsConfig"]) == (
+            "None",
+            {
+                "nameservers": [server.cluster_ip],
+                "searches": ["default.svc.cluster.local", "svc.cluster.local", "cluster.local"],
+                "options": [{"name": "ndots", "value": "5"}],
+            },
+        )
+        zone = await pair.get_zone()
+        assert zone.domains == ("cluster.local", "source.example")
+        assert zone.addresses == {name: alias.spec.cluster_ip for name, alias in aliases.items()}
+        assert zone.addresses.keys() == {"db.default", "minio.data"}
+        assert get_variables(spec)["DB_SERVICE_HOST"] == zone.addresses["db.default"]
+        assert (get_hosts(spec), await pair.list_names()) == ({}, {})
 
 
-async def test_a_pod_without_consent_is_created_without_a_request_for_the_catalog():
-    pair = Clusters()
-    pair.source.ready.clear()
-    async with pair.running():
-        await pair.serve()
-
-        assert "hostAliases" not in await pair.start_pod(uses_services=False)
-
-
-async def test_the_settings_of_the_pod_take_precedence_over_its_services():
+async def test_the_dns_settings_of_the_pod_are_merged_as_a_kubelet_would():
+    own = {
+        "nameservers": ["192.0.2.1", "192.0.2.2", "192.0.2.3"],
+        "searches": ["corp.example", "cluster.local"],
+        "options": [{"name": "ndots", "value": "1"}, {"name": "edns0"}],
+    }
     async with Clusters().running() as pair:
-        await pair.serve()
-        await pair.source.put(CONFIG, data={"PORT": "5432"})
-        spec = env(CONFIG, "app") | {"hostAliases": [{"ip": "192.0.2.1", "hostnames": ["db"]}]}
-        spec["containers"][0]["envFrom"][0]["prefix"] = "DB_"
-        spec["containers"][0]["env"] = [{"name": "DB_SERVICE_PORT", "value": "$(DB_SERVICE_HOST)"}]
+        merged = (await pair.start_pod(USER_POD["spec"] | {"dnsConfig": own}))["dnsConfig"]
 
-        delegate = await pair.start_pod(spec)
-        unlinked = await pair.start_pod(USER_POD["spec"] | {"enableServiceLinks": False}, name="b")
-
-        assert get_hosts(delegate)["db"] == "192.0.2.1"
-        variables = get_variables(delegate)
-        assert "DB_PORT" not in variables
-        assert "DB_SERVICE_HOST" in variables
-        assert list(variables.items())[-1] == ("DB_SERVICE_PORT", "$(DB_SERVICE_HOST)")
-        assert "db" in get_hosts(unlinked)
-        assert not get_variables(unlinked)
+        assert merged["nameservers"][1:] == ["192.0.2.1", "192.0.2.2"]
+        assert merged["searches"][2:] == ["cluster.local", "corp.example"]
+        assert merged["options"] == own["options"]
 
 
-@pytest.mark.parametrize(
-    ("original", "is_kept"), [("10.96.7.7", True), ("10.96.0.10", False), ("172.20.7.7", False)]
-)
-async def test_an_alias_keeps_the_cluster_ip_outside_the_static_band_of_the_target(
-    original, is_kept
-):
+async def test_a_thousand_services_resolve_when_the_pod_starts():
     async with Clusters().running() as pair:
-        await pair.serve(clusterIP=original)
+        for number in range(1000):
+            await pair.serve(f"s{number}")
 
-        assert (get_hosts(await pair.start_pod())["db"] == original) is is_kept
+        spec = await pair.start_pod(with_command("echo", "$(S999_SERVICE_HOST)"))
+
+        addresses = (await pair.get_zone()).addresses
+        assert len({*addresses.values()}) == 1000
+        assert get_variables(spec)["S999_SERVICE_HOST"] == addresses["s999.default"]
+        assert not await pair.list_warnings()
 
 
-async def test_a_delegate_waits_until_its_aliases_have_led_to_a_relay_for_a_while():
+async def test_a_later_service_resolves_only_once_the_nodes_route_its_alias():
     async with Clusters().running() as pair:
+        await pair.start_pod()
+        await open_namespace(pair.source.cluster, "data")
         pair.cluster.is_relay_ready = False
-        await pair.serve()
-        placed = await pair.place()
-        [delay, *_] = await eventually(lambda: pair.target.published(DelegateDelayed))
-        assert "no relay is ready in cluster c2" in delay.message
+        await pair.serve(namespace="data")
+        await asyncio.sleep(UPDATE_S)
+        zone = await pair.get_zone()
+        assert ([str(each.key) for each in zone.services], zone.addresses) == (["db.data"], {})
 
-        await asyncio.sleep(10)
         pair.cluster.is_relay_ready = True
+        await pair.cluster.route((await pair.list_aliases())["db.data"])
+        await asyncio.sleep(SETTLE_S + 0.5)
+
+        assert (await pair.get_zone()).addresses.keys() == {"db.data"}
+
+
+async def test_a_new_agent_and_an_unready_relay_remove_no_address_from_the_zone():
+    async with Clusters().running() as pair:
+        await pair.serve()
+        await pair.start_pod()
+        before = await pair.cluster.get(ZONE_CONFIG_MAPS, "mcs-dns-c1", namespace=MCS)
+        pair.cluster.is_relay_ready = False
         await pair.cluster.route((await pair.list_aliases())["db.default"])
-        await asyncio.sleep(SETTLE_S - 0.1)
-
-        assert await pair.target.pod(placed.delegate) is None
-        await eventually(lambda: pair.target.pod(placed.delegate), timeout_s=1)
-
-
-@pytest.mark.parametrize("had_consent", [True, False])
-async def test_a_service_that_appears_or_opens_later_gets_a_name_in_the_target(had_consent):
-    async with Clusters().running() as pair:
-        await open_namespace(pair.source.cluster, value="services" if had_consent else None)
-        await pair.start_pod(uses_services=had_consent)
-
-        await open_namespace(pair.source.cluster)
-        await pair.serve()
-        await asyncio.sleep(1 + (POLL_S if had_consent else IDLE_POLL_S))
-
-        alias = (await pair.list_aliases())["db.default"].metadata.name
-        assert (await pair.list_names())["db"].external_name == f"{alias}.{MCS}.svc.cluster.local"
-
-
-async def test_the_targets_own_service_is_kept_and_only_pods_without_the_alias_are_warned():
-    async with Clusters().running() as pair:
-        for name in ("db", "late"):
-            await create_service(pair.cluster, name, clusterIP=None)
-        await pair.serve()
-        await pair.start_pod()
-        await pair.serve("late")
-        await asyncio.sleep(3 * POLL_S)
-
-        assert await pair.list_names() == {}
-        assert await pair.list_warnings() == [
-            (
-                "In cluster c2, the pod does not reach Service late.default of its source: "
-                "another Service there has the same name"
-            )
-        ]
-
-
-async def test_the_pods_of_a_headless_service_get_names_also_if_they_start_later():
-    async with Clusters().running() as pair:
-        await pair.serve(clusterIP="None", ports=[{"port": 80, "targetPort": 5432}])
-        first, second = (build_endpoint(f"10.2.0.{n}", hostname=f"db-{n}") for n in (0, 1))
-        await set_endpoints(pair.source.cluster, "db", [first])
-        spec = await pair.start_pod()
-        await set_endpoints(pair.source.cluster, "db", [first, second])
-        await asyncio.sleep(POLL_S + 1)
-
-        assert {"db", "db-0.db", "db-0.db.default.svc.source.example"} <= get_hosts(spec).keys()
-        assert not get_variables(spec)
-        aliases = await pair.list_aliases()
-        assert [port.port for port in aliases["db.default"].spec.ports] == [5432]
-        [names] = (await pair.cluster.list(BACKEND_SLICES, namespace="default")).items
-        assert {item.hostname: item.addresses[0] for item in names.endpoints} == {
-            host: aliases[f"{host}.db.default"].spec.cluster_ip for host in ("db-0", "db-1")
-        }
-
-
-async def test_external_names_exist_before_the_pod_and_never_lead_to_a_service_of_the_target():
-    async with Clusters().running() as pair:
-        for namespace, value in (("data", "services"), ("private", None)):
-            await open_namespace(pair.source.cluster, namespace, value)
-            await pair.serve(namespace=namespace)
-            inside = f"db.{namespace}.svc.source.example"
-            await create_external_name(pair.source.cluster, namespace, inside)
-        await create_external_name(pair.source.cluster, "cloud", "db.eu.svc.example.com")
-        await create_external_name(pair.source.cluster, "loop", "loop.default.svc.source.example")
-
-        hosts = get_hosts(await pair.start_pod())
-
-        names = await pair.list_names()
-        assert names.keys() == {"cloud", "data"}
-        assert names["cloud"].external_name == "db.eu.svc.example.com"
-        assert hosts.keys() & {"cloud", "data", "private", "loop"} == {"data"}
-
-
-async def test_services_that_select_the_peers_of_a_pod_stay_copies():
-    group = {KEYS.group_annotation: "ray", KEYS.group_size_annotation: "1"}
-    async with Clusters().running() as pair:
-        await pair.serve("workers", clusterIP="None", selector={"role": "worker"})
-        await pair.serve("head", selector={"role": "head"})
-        await pair.start_pod(name="head", notes=group, labels={"role": "head"})
-
-        worker = await pair.start_pod(name="worker", notes=group, labels={"role": "worker"})
-        stranger = await pair.start_pod(name="stranger")
-        await asyncio.sleep(POLL_S + 1)
-
-        assert get_hosts(worker) == {}
-        assert get_hosts(stranger).keys() & {"head", "workers"} == {"head"}
-        names = await pair.list_names()
-        assert names["workers"].selector["role"] == "worker"
-        assert names["head"].selector["role"] == "head"
-
-
-async def test_a_service_of_the_same_owner_is_left_to_a_peer_that_does_not_exist_yet(monkeypatch):
-    owner = {"apiVersion": "ray.io/v1", "kind": "RayCluster", "name": "ray", "uid": "ray"}
-    owned = {"ownerReferences": [owner]}
-    async with Clusters().running() as pair:
-        create = pair.source.cluster.create
-
-        async def create_with_owner(kind, manifest, **options):
-            return await create(
-                kind, manifest | {"metadata": manifest["metadata"] | owned}, **options
-            )
-
-        await pair.serve("unrelated", clusterIP="None")
-        monkeypatch.setattr(pair.source.cluster, "create", create_with_owner)
-        await pair.serve("head", clusterIP="None")
-        await pair.serve("local", clusterIP="None")
-        await set_endpoints(pair.source.cluster, "local", [build_endpoint("10.2.0.1", "other")])
-
-        hosts = get_hosts(await pair.start_pod())
-
-        assert hosts.keys() & {"head", "local", "unrelated"} == {"local", "unrelated"}
-
-
-async def test_an_alias_outlives_its_service_and_a_new_agent_until_its_last_pod_has_ended():
-    async with Clusters().running() as pair:
-        await pair.serve()
-        await pair.serve("cache")
-        await pair.start_pod()
-        before = await pair.list_aliases()
-        await pair.source.cluster.delete(SERVICES, "db", namespace="default")
         await pair.start_target_agent()
         await asyncio.sleep(2 * LINGER_S)
 
-        assert await pair.list_aliases() == before
-        assert (await pair.list_names()).keys() == {"cache"}
-
-        await pair.end_pod()
-        await asyncio.sleep(2 * LINGER_S + IDLE_POLL_S)
-
-        assert await pair.list_aliases() == {}
-        assert await pair.list_names() == {}
+        assert await pair.cluster.get(ZONE_CONFIG_MAPS, "mcs-dns-c1", namespace=MCS) == before
 
 
-async def test_a_new_port_is_added_to_an_alias_without_moving_the_others():
+async def test_a_deleted_zone_is_restored_and_is_removed_after_the_last_pod():
     async with Clusters().running() as pair:
         await pair.serve()
         await pair.start_pod()
-        [before] = (await pair.list_aliases())["db.default"].spec.ports
-        ports = [{"name": "a", "port": 5432}, {"name": "b", "port": 9187}]
-        await pair.source.cluster.patch(
-            SERVICES, "db", {"spec": {"ports": ports}}, namespace="default"
-        )
-        await asyncio.sleep(POLL_S + 1)
+        zone = await pair.get_zone()
+        await pair.cluster.delete(ZONE_CONFIG_MAPS, "mcs-dns-c1", namespace=MCS)
+        await asyncio.sleep(UPDATE_S)
+        assert await pair.get_zone() == zone
 
-        kept, added = (await pair.list_aliases())["db.default"].spec.ports
-        assert (kept, added.port) == (before, 9187)
+        await pair.end_pod()
+        await asyncio.sleep(3 * LINGER_S + IDLE_POLL_S)
+
+        assert await pair.list_aliases(with_dns=True) == {}
+        assert not (await pair.cluster.list(ZONE_CONFIG_MAPS, namespace=MCS)).items
+
+
+async def test_each_pod_of_a_headless_service_gets_an_alias_unless_it_runs_in_the_target():
+    async with Clusters().running() as pair:
+        await pair.serve(clusterIP="None")
+        placed = await pair.place(labels={"app": "db"})
+        named = build_endpoint("10.2.0.1", hostname="db-0")
+        endpoints = [named, build_endpoint("10.2.0.2"), build_endpoint("10.2.0.3", placed.uid)]
+        await set_endpoints(pair.source.cluster, "db", endpoints)
+        await asyncio.sleep(2 * UPDATE_S)
+        expected = {"db.default", "db-0.db.default", "10-2-0-2.db.default"}
+        assert (await pair.get_zone()).addresses.keys() == expected
+
+        await restrict_egress(pair.source.cluster, [{"ports": [{"port": 5432}]}])
+        await asyncio.sleep(UPDATE_S)
+
+        zone = await pair.get_zone()
+        assert zone.addresses.keys() == {*expected, "10-2-0-3.db.default"}
+        assert zone.policies.specs.keys() == {"default"}
+
+
+async def test_a_closed_service_stays_hidden_only_if_the_target_has_its_name():
+    async with Clusters().running() as pair:
+        await create_service(pair.cluster, clusterIP=None)
+        await pair.serve()
+        await pair.serve("cache")
+        await pair.start_pod()
+        await open_namespace(pair.source.cluster, value=None)
+        await asyncio.sleep(UPDATE_S)
+        await pair.start_target_agent()
+        await asyncio.sleep(IDLE_POLL_S + UPDATE_S)
+
+        zone = await pair.get_zone()
+        assert (zone.services, zone.withdrawn.keys()) == ((), {"db.default"})
+
+
+async def test_a_service_beyond_the_limit_is_reported_and_displaces_no_alias(monkeypatch):
+    monkeypatch.setattr(plan, "MAX_ALIASES_PER_SOURCE", 1)
+    async with Clusters().running() as pair:
+        await open_namespace(pair.source.cluster, "data")
+        await pair.serve(namespace="data")
+        await pair.start_pod()
+        await pair.serve("cache", namespace="data")
+        await asyncio.sleep(2 * UPDATE_S)
+
+        zone = await pair.get_zone()
+        assert (len(zone.services), zone.addresses.keys()) == (2, {"db.data"})
+        [warning] = await pair.list_warnings()
+        assert "does not reach Service cache.data" in warning
 
 
 @pytest.mark.parametrize(
-    "limit", ["MAX_SERVICES_PER_POD", "MAX_ALIASES_PER_SOURCE", "MAX_PORTS_PER_SOURCE"]
+    ("rules", "is_allowed"),
+    [
+        ([{"ports": [{"port": 53, "protocol": "UDP"}, RELAY_PORTS]}], False),
+        ([{"ports": [RELAY_PORTS, RELAY_PORTS | {"protocol": "UDP"}]}], True),
+        ([{"to": [{"podSelector": {}}]}], False),
+        ([{"to": [{"namespaceSelector": {}}]}], True),
+    ],
 )
-async def test_beyond_a_limit_a_pod_gets_the_services_that_it_names_and_its_own(limit, monkeypatch):
-    monkeypatch.setattr(plan, limit, 2)
+async def test_a_pod_keeps_the_targets_dns_server_if_a_policy_blocks_the_relays(rules, is_allowed):
     async with Clusters().running() as pair:
-        await open_namespace(pair.source.cluster, "apps")
-        for name in ("a", "b", "c"):
-            await pair.serve(name, namespace="apps")
+        await restrict_egress(pair.cluster, rules)
         await pair.serve()
 
-        spec = await pair.start_pod(with_command("wget", "http://c.apps.svc.source.example/"))
+        spec = await pair.start_pod()
 
-        assert [item["hostnames"][0] for item in spec["hostAliases"]] == ["c.apps", "db"]
-        assert len(await pair.list_aliases()) == 2
-        [warning] = await pair.list_warnings()
-        assert "does not reach Service a.apps, b.apps of its source" in warning
+        assert ("dnsConfig" in spec, "db" in get_hosts(spec)) == (is_allowed, not is_allowed)
+        warnings = await pair.list_warnings(about_dns=True)
+        assert ["Allow egress to the UDP" in each for each in warnings] == [True] * (not is_allowed)
 
 
-async def test_a_pod_does_not_start_without_the_alias_of_a_service_that_it_names():
+@pytest.mark.parametrize("fields", [{"dnsPolicy": "Default"}, {"hostNetwork": True}])
+async def test_a_pod_with_its_own_resolver_keeps_it(fields):
     async with Clusters().running() as pair:
-        pair.cluster.refused_names.add("alias-db")
         await pair.serve()
-        await pair.start_pod(name="other")
-        placed = await pair.place(with_command("psql", "-h", "db"))
 
-        await eventually(
-            lambda: [item.message for item in pair.target.published(DelegateDelayed)],
-            accept=lambda texts: any("db.default reachable: exceeded quota" in t for t in texts),
-        )
-        assert await pair.target.pod(placed.delegate) is None
-
-        pair.cluster.refused_names.clear()
-        await eventually(lambda: pair.target.pod(placed.delegate))
+        assert "dnsConfig" not in await pair.start_pod(USER_POD["spec"] | fields)
+        assert not await pair.list_warnings(about_dns=True)
 
 
-async def test_a_hostile_source_gets_no_malformed_reserved_or_foreign_names():
-    port = (ServicePort(port=443),)
-    services = [
-        OpenService(key=ServiceName("default", "db", "a.b.c"), ports=port),
-        OpenService(key=ServiceName("default", "default"), external_name="evil.example"),
-        OpenService(key=ServiceName("kube-system", "dns"), external_name="evil.example"),
-    ]
+@pytest.mark.parametrize("refused", ["alias-dns", "mcs-dns"])
+async def test_a_pod_starts_with_host_aliases_if_the_target_refuses_the_objects_for_dns(refused):
+    def refuse(request):
+        if request.verb == "create" and request.body["metadata"].get("name", "").startswith(
+            refused
+        ):
+            raise Forbidden("denied by a policy")
 
-    class HostileCatalog:
-        async def run(self):
-            await pair.source.sealed.answer(CATALOG_TOPIC, self.respond)
-
-        async def respond(self, *_):
-            return msgspec.msgpack.encode(
-                CatalogResponse(version="", domain="x", services=services)
-            )
-
-    pair = Clusters()
-    pair.catalog = HostileCatalog()
-    async with pair.running():
-        await pair.start_pod()
-
-        listed = (await pair.cluster.list(SERVICES)).items
-        assert [item.metadata.name for item in listed] == ["kubernetes"]
-
-
-async def test_a_stream_of_new_services_does_not_delay_a_delegate_without_limit(monkeypatch):
-    # In a real cluster, the endpoints of an alias appear later than the alias itself.
-    monkeypatch.setattr(alias_writer, "SETTLE_S", SETTLE_S + 1)
     async with Clusters().running() as pair:
-        await open_namespace(pair.source.cluster, "busy")
+        pair.cluster.validators.append(refuse)
         await pair.serve()
-        placed = await pair.place()
 
-        for number in range(15):
-            await pair.serve(f"job-{number}", namespace="busy")
-            await asyncio.sleep(1)
+        spec = await pair.start_pod()
 
-        delegate = await pair.cluster.read(PODS, placed.delegate, namespace="default")
-        assert {"db", "job-1.busy"} <= get_hosts(delegate["spec"]).keys()
+        assert ("dnsConfig" in spec, "db" in get_hosts(spec)) == (False, True)
+        [warning] = await pair.list_warnings(about_dns=True)
+        assert "denied by a policy" in warning
 
 
-async def test_a_service_that_is_created_again_keeps_the_alias_of_a_running_pod():
-    async with Clusters().running() as pair:
+async def test_name_services_end_with_the_last_pod_from_before_the_upgrade_of_the_relay():
+    async with Clusters(has_dns=False).running() as pair:
         await pair.serve()
         address = get_hosts(await pair.start_pod())["db"]
-        await pair.source.cluster.delete(SERVICES, "db", namespace="default")
+        assert "Upgrade the relay" in (await pair.list_warnings(about_dns=True))[0]
+
+        await pair.add_relay_pod("upgraded", has_dns=True)
+        assert "dnsConfig" in await pair.start_pod(name="new")
         await asyncio.sleep(2 * LINGER_S)
-        await pair.serve(ports=[{"port": 6432}])
-        await asyncio.sleep(POLL_S + 1)
+        assert (await pair.list_names()).keys() == {"db"}
+        await pair.end_pod()
+        await asyncio.sleep(2 * LINGER_S)
 
-        spec = (await pair.list_aliases())["db.default"].spec
-        assert (spec.cluster_ip, [port.port for port in spec.ports]) == (address, [6432])
-        assert "db" in await pair.list_names()
+        assert await pair.list_names() == {}
+        assert (await pair.get_zone()).addresses == {"db.default": address}
+        assert not (await pair.cluster.list(SERVICES, namespace="default")).items[1:]
 
 
-async def test_new_ports_of_one_service_do_not_displace_the_alias_of_a_running_pod(monkeypatch):
-    monkeypatch.setattr(plan, "MAX_PORTS_PER_SOURCE", 2)
+async def test_only_the_source_decides_which_services_are_those_of_a_pods_peers():
+    group = {KEYS.group_annotation: "ray", KEYS.group_size_annotation: "1"}
+
+    async def list_peers(**options):
+        placed = await pair.place(**options)
+        await eventually(lambda: pair.target.pod(placed.delegate))
+        pod = await pair.cluster.get(PODS, placed.delegate, namespace="default")
+        return pod.metadata.annotations.get(KEYS.peer_services_annotation)
+
     async with Clusters().running() as pair:
-        await pair.serve("cache")
-        await pair.serve()
-        await pair.start_pod()
-        before = await pair.list_aliases()
-        ports = [{"name": "a", "port": 5432}, {"name": "b", "port": 9187}]
-        await pair.source.cluster.patch(
-            SERVICES, "cache", {"spec": {"ports": ports}}, namespace="default"
-        )
-        await asyncio.sleep(POLL_S + 1)
+        await pair.serve("head", selector={"role": "head"})
 
-        assert await pair.list_aliases() == before
+        assert await list_peers(name="head", notes=group, labels={"role": "head"}) == "head"
+        assert await list_peers(name="b", notes={KEYS.peer_services_annotation: "head"}) is None

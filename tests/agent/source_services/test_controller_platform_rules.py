@@ -21,7 +21,7 @@ async def set_quota(pair, hard):
 
 @pytest.mark.parametrize("resource", ["services", "count/services"])
 async def test_a_tight_quota_is_used_only_for_services_that_a_pod_names(resource):
-    async with Clusters().running() as pair:
+    async with Clusters(has_dns=False).running() as pair:
         await set_quota(pair, {resource: "3"})
         for name in "a", "b", "c", "db":
             await pair.serve(name)
@@ -35,7 +35,7 @@ async def test_a_tight_quota_is_used_only_for_services_that_a_pod_names(resource
 
 
 async def test_name_services_prefer_late_services_and_make_room_for_those_of_the_target():
-    async with Clusters().running() as pair:
+    async with Clusters(has_dns=False).running() as pair:
         await set_quota(pair, {"services": "4"})
         await pair.serve("early")
         await pair.start_pod()
@@ -61,7 +61,7 @@ async def test_aliases_get_distinct_selectors_where_a_policy_requires_them():
                 if is_same and other["metadata"]["name"] != request.body["metadata"]["name"]:
                     raise Forbidden("same selector as another service")
 
-    async with Clusters().running() as pair:
+    async with Clusters(has_dns=False).running() as pair:
         for name in "old", "older":
             await pair.serve(name)
         await pair.start_pod()
@@ -88,7 +88,7 @@ def test_each_relay_port_has_its_own_subset_of_the_relays_labels():
 
 
 async def test_a_new_pod_does_not_get_the_address_of_an_alias_that_is_being_deleted():
-    async with Clusters().running() as pair:
+    async with Clusters(has_dns=False).running() as pair:
         await pair.serve()
         await pair.start_pod()
         name = (await pair.list_aliases())["db.default"].metadata.name
@@ -100,7 +100,7 @@ async def test_a_new_pod_does_not_get_the_address_of_an_alias_that_is_being_dele
 
 
 async def test_an_ipv6_target_serves_the_services_of_an_ipv4_source():
-    async with Clusters().running() as pair:
+    async with Clusters(has_dns=False).running() as pair:
         pair.cluster._addresses = (f"fd00::{number}" for number in itertools.count(1))
         await pair.serve()
         await pair.serve("peers", clusterIP="None")

@@ -1525,6 +1525,41 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  name: mcs-agent-dns-zones
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: {{ .Release.Namespace | quote }}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE, DELETE]
+      resources: [configmaps]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-agent
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+  variables: []
+  validations:
+  - expression: '(request.operation == ''DELETE'' ? oldObject : object).metadata.name.startsWith(''mcs-dns-'')'
+    message: the agent of mcs may write only the ConfigMaps named mcs-dns-* in its own namespace
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-agent-dns-zones
+spec:
+  policyName: mcs-agent-dns-zones
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
   name: mcs-agent-leases
 spec:
   failurePolicy: Fail

@@ -273,6 +273,9 @@ spec:
   - ports:
     - port: 10250
       endPort: 11249
+    - port: 10250
+      endPort: 11249
+      protocol: UDP
   {{- if not .Values.foreignEgressPolicy }}
   egress:
   - {}

@@ -38,6 +38,32 @@ subjects:
   name: mcs-relay
   namespace: {{ .Release.Namespace | quote }}
 {{- end }}
+{{- if and (has "target" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: mcs-relay
+  namespace: {{ .Release.Namespace | quote }}
+rules:
+- apiGroups: ['']
+  resources: [configmaps]
+  verbs: [list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: mcs-relay
+  namespace: {{ .Release.Namespace | quote }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: mcs-relay
+subjects:
+- kind: ServiceAccount
+  name: mcs-relay
+  namespace: {{ .Release.Namespace | quote }}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -187,6 +213,12 @@ rules:
   verbs: [get, list, watch]
 {{- end }}
 {{- if and (has "target" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [watch, list]
+- apiGroups: [cilium.io]
+  resources: [ciliumendpoints, ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies]
+  verbs: [watch, list]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [watch, list]
@@ -365,6 +397,9 @@ rules:
 - apiGroups: ['']
   resources: [services]
   verbs: [create, patch, delete]
+- apiGroups: ['']
+  resources: [configmaps]
+  verbs: [list, watch, create, patch, delete]
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

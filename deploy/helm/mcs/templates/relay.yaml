@@ -82,6 +82,7 @@ spec:
         mcs/alias-11: 'true'
         mcs/alias-12: 'true'
         mcs/alias-13: 'true'
+        mcs/dns: 'true'
     spec:
       serviceAccountName: mcs-relay
       automountServiceAccountToken: true
@@ -219,6 +220,9 @@ spec:
   - ports:
     - port: 20000
       endPort: 29999
+    - port: 20000
+      endPort: 29999
+      protocol: UDP
   - ports:
     - port: 10201
     from:

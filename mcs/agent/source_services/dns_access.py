@@ -1,0 +1,89 @@
+"""The check whether a new delegate can use the relay's DNS server.
+
+A pod that cannot reach its DNS server resolves no name at all. In case of doubt, a pod therefore
+keeps the target's DNS server, and gets host aliases.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final, cast
+
+from mcs.agent.context import AgentContext
+from mcs.deployment.workloads import build_app_labels
+from mcs.kubernetes.json_data import Json, get_dict
+from mcs.kubernetes.kinds import NETWORK_POLICIES, NetworkPolicy
+from mcs.names import ALIAS_PORTS, RELAY_APP
+from mcs.networking.alias_services import DNS_SERVER_LABELS
+from mcs.networking.cilium_policies import may_restrict_egress
+from mcs.networking.network_policies import (
+    IngressClient,
+    is_egress_allowed,
+    select_isolating_policies,
+)
+from mcs.networking.network_view import NETWORK_PODS
+from mcs.networking.source_services import uses_cluster_dns
+from mcs.runtime.informers.cilium import CiliumInformer
+from mcs.runtime.informers.informer import Informer
+
+OWN_RESOLVER: Final = "the pod has its own dnsPolicy or uses hostNetwork"
+OLD_RELAY: Final = "the relay there has no DNS server yet. Upgrade the relay"
+BLOCKED: Final = (
+    "a network policy there may block the relay's DNS server. Allow egress to the UDP and TCP "
+    f"ports {ALIAS_PORTS[0]} to {ALIAS_PORTS[-1]} of {RELAY_APP} with a NetworkPolicy"
+)
+
+
+class DnsAccessChecker:
+    """A cache of the relay's pods and of the network policies of a target.
+
+    Attributes:
+        caches: The informers, which the caller must run.
+    """
+
+    def __init__(self, context: AgentContext) -> None:
+        cluster, clock = context.cluster, context.clock
+        self._namespaces = context.namespaces
+        self._namespace = context.settings.lease.namespace
+        self._relays = Informer(
+            cluster,
+            NETWORK_PODS,
+            clock,
+            keep=lambda pod: DNS_SERVER_LABELS.items() <= (pod.metadata.labels or {}).items(),
+            namespace=self._namespace,
+            labels=f"app.kubernetes.io/name={RELAY_APP}",
+        )
+        self._policies: Informer[NetworkPolicy, dict[str, Any]] = Informer(
+            cluster, NETWORK_POLICIES, clock, keep=lambda policy: policy.spec
+        )
+        self._cilium = CiliumInformer(cluster, clock, context.namespaces, self._namespace)
+        self.caches = self._relays, self._policies, self._cilium
+
+    def find_obstacle(self, namespace: str, manifest: Json) -> str:
+        """Return why the delegate with this manifest cannot use the DNS server, or ""."""
+        if not uses_cluster_dns(get_dict(manifest, "spec")):
+            return OWN_RESOLVER
+        has_server = self._relays.objects.get(self._namespace, {}).values()
+        if has_server and not any(has_server):
+            return OLD_RELAY
+        labels = cast(dict[str, str], get_dict(get_dict(manifest, "metadata"), "labels"))
+        return "" if self._allows_egress(self._describe(namespace, labels)) else BLOCKED
+
+    def _allows_egress(self, pod: IngressClient) -> bool:
+        specs = self._policies.objects.get(pod.namespace, {}).values()
+        policies = select_isolating_policies(specs, pod.labels, "Egress")
+        relay = self._describe(self._namespace, build_app_labels(RELAY_APP))
+        if self._cilium.is_active:
+            relay = relay._replace(matches_ip_blocks=False)
+            if may_restrict_egress(self._cilium.list_policies(pod.namespace), pod):
+                # A rule for `toFQDNs` works only if Cilium sees the pod's own DNS queries.
+                return False
+        return all(
+            is_egress_allowed(policies, pod.namespace, relay, port, protocol=protocol)
+            for port in (ALIAS_PORTS[0], ALIAS_PORTS[-1])
+            for protocol in ("UDP", "TCP")
+        )
+
+    def _describe(self, namespace: str, labels: dict[str, str]) -> IngressClient:
+        cached = self._namespaces.get(namespace)
+        namespace_labels = (cached.metadata.labels if cached else None) or {}
+        return IngressClient("", namespace, namespace_labels, labels)
