@@ -20,6 +20,7 @@ _CUTOFF_DATE = "2026-12-23"
 _MARKER_FILE = "installed"
 PACKAGES = {
     "airflow": ("apache-airflow-providers-cncf-kubernetes==12.0.0", "apache-airflow-core==3.3.2"),
+    "clients": ("grpcio==1.76.0", "pymongo==4.15.3"),
     "dask": ("dask-kubernetes==2026.3.0", "distributed==2026.11.0"),
     "jupyterhub": (
         *("jupyterhub-kubespawner==7.1.0", "jupyterhub==6.1.1"),
