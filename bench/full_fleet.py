@@ -29,12 +29,12 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from bench.commits import ROOT, export_commit
 from bench.fleet_cycles import CycleCosts, create_full_fleet
 from bench.fleet_generator import FleetSize
 from bench.fleet_standby import measure_with_standby
 from bench.report import Report, median, parse_arguments, print_progress
 
-_ROOT: Final = Path(__file__).parents[1]
 _RESULTS: Final = (
     ("cycle after one pod ends", "after_end_ms", "ms"),
     ("cycle after heartbeats", "after_heartbeats_ms", "ms"),
@@ -81,25 +81,11 @@ SHORT_CASES: Final = {
 
 
 def export_baseline(commit: str, folder: Path) -> bool:
-    """Export a commit, compile its C kernel, and copy the current fleet benchmark into it.
-
-    Returns:
-        Whether the commit is available. If it is not, a message explains how to get it.
-    """
-    try:
-        archive = subprocess.check_output(["git", "archive", commit], cwd=_ROOT)
-    except (OSError, subprocess.CalledProcessError):
-        print_progress(
-            f"commit {commit} is not available, so the results have no baseline: "
-            "run the benchmark in a full Git clone, or run `git fetch --unshallow`"
-        )
+    """Export a commit with the current fleet benchmark, and return whether it is available."""
+    if not export_commit(commit, folder):
         return False
-    subprocess.run(["tar", "-xf", "-"], input=archive, cwd=folder, check=True)
-    # The commit's own build hook compiles the kernel, and prints a warning if it cannot.
-    build = [sys.executable, "-m", "hatchling", "build", "--hooks-only", "--target", "wheel"]
-    subprocess.run(build, cwd=folder, stdout=sys.stderr, check=True)
     for name in ("fleet_generator.py", "fleet_cycles.py"):
-        shutil.copy(_ROOT / "bench" / name, folder / "bench")
+        shutil.copy(ROOT / "bench" / name, folder / "bench")
     return True
 
 
@@ -138,7 +124,7 @@ def report_cycles(
         current, earlier = {}, {}
         for name, case in cases.items():
             earlier[name] = pool.submit(measure_baseline, baseline, case, limit_s)
-            current[name] = pool.submit(measure_tree, _ROOT, case.size, case.ends)
+            current[name] = pool.submit(measure_tree, ROOT, case.size, case.ends)
         for name, case in cases.items():
             costs, floor = current[name].result(), earlier[name].result()
             for result, field, unit in _RESULTS:
