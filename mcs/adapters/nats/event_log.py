@@ -47,6 +47,7 @@ from mcs.adapters.nats.jetstream_api import (
     to_append_error,
     to_read_error,
 )
+from mcs.adapters.nats.message_filter import ImmediateReceiver
 from mcs.adapters.nats.object_store import JetStreamSnapshots
 from mcs.adapters.nats.reader import JetStreamReader
 from mcs.adapters.nats.request_reply import NatsRequestResponder, request, subscribe_to_messages
@@ -267,11 +268,10 @@ class JetStream:
         self, subject: str, receive: Callable[[str, bytes], None]
     ) -> Callable[[], Awaitable[None]]:
         """Call `receive` for each message on a subject, and return a function to stop."""
-
-        async def deliver(message: Msg) -> None:
-            receive(to_outgoing_request_subject(message.subject), message.data)
-
-        return await subscribe_to_messages(self.connection, subject, deliver)
+        receiver = ImmediateReceiver(
+            lambda incoming, data: receive(to_outgoing_request_subject(incoming), data)
+        )
+        return await subscribe_to_messages(self.connection, subject, receiver.receive_queued)
 
     async def close(self) -> None:
         """Close readers, responders and the connection."""

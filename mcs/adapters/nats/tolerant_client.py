@@ -12,6 +12,7 @@ It differs from nats-py 2.17 in these ways:
   reconnecting after an unexpected exception.
 - It closes connections promptly. nats-py waits for an unresponsive server to confirm the close, for
   30 s with TLS, before it connects to another server.
+- It bypasses the queues and buffers of nats-py for the tunnel's frames (see `message_filter`).
 """
 
 from __future__ import annotations
@@ -26,7 +27,9 @@ from typing import Any, Final
 from nats.aio.client import Client, Srv
 from nats.aio.msg import Msg
 from nats.errors import Error
+from nats.protocol.parser import AWAITING_CONTROL_LINE, Parser
 
+from mcs.adapters.nats.message_filter import ImmediateReceiver
 from mcs.adapters.nats.transports import (
     NatsTcpTransport,
     NatsTransport,
@@ -38,6 +41,8 @@ from mcs.errors import BadSettings
 logger = logging.getLogger(__name__)
 
 _CLOSE_S: Final = 1.0
+# Above this size, copying a message costs more than sending it in TLS records of its own.
+_MAX_JOINED_BYTES: Final = 16 * 1024
 _HARMLESS: Final = ("permissions violation", "maximum subscriptions exceeded")
 """The server errors after which the server keeps the connection open."""
 
@@ -56,11 +61,31 @@ async def cancel_until_done(task: asyncio.Task[None]) -> None:
         await asyncio.wait({task}, timeout=_CLOSE_S)
 
 
+class _ReportingParser(Parser):
+    """A parser that calls `on_boundary` whenever its input ends with a complete operation."""
+
+    def __init__(self, client: Client, on_boundary: Callable[[], None]) -> None:
+        super().__init__(client)
+        self._on_boundary = on_boundary
+
+    async def parse(self, data: bytes = b"") -> None:
+        await super().parse(data)
+        if self.state == AWAITING_CONTROL_LINE and not self.buf:
+            self._on_boundary()
+
+
 class ResilientNatsClient(Client):
     """A nats-py client that survives malformed messages and never stops reconnecting."""
 
     read_tls: Callable[[], ssl.SSLContext] | None = None
     """A function that loads the TLS context for the next connection."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._ps = _ReportingParser(self, self._install_filter)
+        # The filter would slow down a client that only reads the log, so the client installs it
+        # after the first message for an `ImmediateReceiver`.
+        self._needs_filter = False
 
     @property
     def ssl_context(self) -> ssl.SSLContext:
@@ -106,6 +131,58 @@ class ResilientNatsClient(Client):
         transport = await open_transport(s.uri, tls, s.tls_name or s.uri.hostname or "")
         self._transport, self._transport_encrypted = transport, transport.is_encrypted
 
+    async def _send_publish(
+        self,
+        subject: str,
+        reply: str,
+        payload: bytes,
+        payload_size: int,
+        headers: dict[str, Any] | None,
+    ) -> None:
+        transport = self._transport
+        # Requests and appends stay with the flusher task, which writes many of them at once. The
+        # flusher also keeps the order behind earlier messages, and waits for a slow connection.
+        needs_flusher = reply or headers is not None or self._pending
+        if needs_flusher or not (isinstance(transport, NatsTcpTransport) and transport.is_flushed):
+            await super()._send_publish(subject, reply, payload, payload_size, headers)
+            return
+        parts = [f"PUB {subject} {payload_size}\r\n".encode(), payload, b"\r\n"]
+        if payload_size <= _MAX_JOINED_BYTES:
+            parts = [b"".join(parts)]
+        transport.writelines(parts)  # type: ignore[no-untyped-call]
+
+    async def _process_msg(
+        self, sid: int, subject: bytes, reply: bytes, data: bytes, headers: bytes
+    ) -> None:
+        # Skip the subscription's queue, where later messages from the filter could overtake this
+        # message.
+        if receiver := self._find_receiver(sid):
+            self._needs_filter = True
+            receiver.receive(subject.decode(errors="replace"), data)
+        else:
+            await super()._process_msg(sid, subject, reply, data, headers)
+
+    def _find_receiver(self, sid: int) -> ImmediateReceiver | None:
+        """Record that a message has arrived, and return its `ImmediateReceiver` if it has one."""
+        # nats-py closes the connection after too many unanswered pings, but a PONG can be delayed
+        # behind large messages. Any received message proves that the connection is alive, so reset
+        # the count of unanswered pings.
+        self._pings_outstanding = 0
+        subscription = self._subs.get(sid)
+        callback = subscription._cb if subscription else None  # noqa: SLF001 (no public API)
+        owner = getattr(callback, "__self__", None)
+        return owner if isinstance(owner, ImmediateReceiver) else None
+
+    def _install_filter(self) -> None:
+        transport = self._transport
+        if (
+            self._needs_filter
+            and self.is_connected
+            and isinstance(transport, NatsTcpTransport)
+            and not transport.is_filtered
+        ):
+            transport.install_filter(self._find_receiver)
+
     async def _process_headers(self, headers: bytes) -> dict[str, str] | None:
         try:
             return await super()._process_headers(headers)
@@ -115,10 +192,6 @@ class ResilientNatsClient(Client):
     def _build_message(
         self, sid: int, subject: bytes, reply: bytes, data: bytes, headers: dict[str, str] | None
     ) -> Any:
-        # nats-py closes the connection after too many unanswered pings, but a PONG can be delayed
-        # behind large messages. Any received message proves that the connection is alive, so reset
-        # the count of unanswered pings.
-        self._pings_outstanding = 0
         return Msg(
             subject=subject.decode(errors="replace"),
             reply=reply.decode(errors="replace"),

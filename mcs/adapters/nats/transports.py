@@ -18,7 +18,7 @@ import asyncio
 import ssl
 from collections.abc import AsyncGenerator, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
-from typing import Final
+from typing import Final, cast
 from urllib.parse import ParseResult
 
 import aiohttp
@@ -26,6 +26,7 @@ from nats.aio.client import DEFAULT_BUFFER_SIZE
 from nats.aio.transport import TcpTransport, WebSocketTransport
 
 from mcs.adapters.kubernetes.proxies import ConnectionRoute, NetworkProxy, find_network_proxy
+from mcs.adapters.nats.message_filter import ImmediateReceiver, MessageFilter
 from mcs.deployment.nats_server import SERVER_NAMESPACE
 from mcs.errors import BadSettings
 
@@ -43,6 +44,7 @@ class NatsTcpTransport(TcpTransport):
     """
 
     is_encrypted = False
+    is_filtered = False
     _greeting = b""
 
     async def dial(self, uri: ParseResult, proxy: NetworkProxy | None) -> None:
@@ -70,6 +72,23 @@ class NatsTcpTransport(TcpTransport):
         """Return the next line from the server."""
         greeting, self._greeting = self._greeting, b""
         return greeting or await super().readline()  # type: ignore[no-untyped-call]
+
+    def install_filter(self, find_receiver: Callable[[int], ImmediateReceiver | None]) -> None:
+        """Pass all further bytes through a `MessageFilter`, unless earlier bytes are unread."""
+        unread = self._io_reader._buffer  # type: ignore[union-attr]  # noqa: SLF001 (no public API)
+        if self._io_writer is not None and not unread and not self._io_writer.is_closing():
+            stream = self._io_writer.transport
+            inner = cast(asyncio.Protocol, stream.get_protocol())
+            stream.set_protocol(MessageFilter(inner, find_receiver))
+            self.is_filtered = True
+
+    @property
+    def is_flushed(self) -> bool:
+        """Whether the connection is open, and has no backlog of data to send."""
+        writer = self._io_writer
+        return not (
+            writer is None or writer.is_closing() or writer.transport.get_write_buffer_size()
+        )
 
     def close(self) -> None:
         """Start to close the connection."""
