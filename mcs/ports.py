@@ -603,8 +603,8 @@ class Sealing(Protocol):
     def generate_secret(self) -> bytes:
         """Return 32 new secret bytes."""
 
-    def create_cipher(self, secret: bytes, context: bytes) -> Cipher:
-        """Return a cipher whose key is derived from `secret` and `context`."""
+    def create_cipher(self, secret: bytes, context: bytes, *, use_aes: bool = False) -> Cipher:
+        """Return a ChaCha20-Poly1305 or AES-GCM cipher, keyed with `secret` and `context`."""
 
 
 class WatchEventType(StrEnum):

@@ -48,9 +48,9 @@ class PlainSealing:
         """Return 32 predictable bytes, which differ for each call and each owner."""
         return hashlib.sha256(f"{self._owner}-{next(self._secret_numbers)}".encode()).digest()
 
-    def create_cipher(self, secret: bytes, context: bytes) -> Cipher:
+    def create_cipher(self, secret: bytes, context: bytes, *, use_aes: bool = False) -> Cipher:
         """Return the real cipher, which needs no randomness."""
-        return HpkeEncryption().create_cipher(secret, context)
+        return HpkeEncryption().create_cipher(secret, context, use_aes=use_aes)
 
 
 def _mask(data: bytes, key: str) -> bytes:

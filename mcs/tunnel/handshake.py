@@ -85,7 +85,7 @@ class Handshaker:
                 secret = self._sealing.seal(own_secret, key, subject.encode())
             offer = self.tls.get_offered_role()
             request = msgspec.msgpack.encode(
-                Greeting(self._address, session, secret, self._own_key, known, offer)
+                Greeting(self._address, session, secret, self._own_key, known, offer, has_aes=True)
             )
             response = await self._bus.ask(subject, request, timeout_s=timeout_s)
             peer = msgspec.msgpack.decode(response, type=Greeting)
@@ -100,7 +100,7 @@ class Handshaker:
                 secrets = own_secret + self._sealing.open(peer.secret, context)
         except (Unavailable, BadSeal, msgspec.DecodeError, RecursionError) as error:
             raise NoAnswer(f"cluster {cluster} does not respond: {error}") from error
-        return AgreedSession(peer, key, self._create_ciphers(secrets, context), bool(role))
+        return AgreedSession(peer, key, self._create_ciphers(peer, secrets, context), bool(role))
 
     async def respond(
         self, subject: str, request: bytes, session: int, start: Callable[[AgreedSession], None]
@@ -124,29 +124,32 @@ class Handshaker:
         role = self.tls.choose_role(cluster, peer)
 
         def agree(secrets: bytes) -> None:
-            receiving, sending = self._create_ciphers(secrets, context)
+            receiving, sending = self._create_ciphers(peer, secrets, context)
             start(AgreedSession(peer, key, (sending, receiving), bool(role)))
 
         if role:
             data = self.tls.begin_as_responder(cluster, role, session, agree)
-            response = Greeting(self._address, session, b"", tls_role=role, tls_data=data)
+            response = Greeting(
+                self._address, session, b"", tls_role=role, tls_data=data, has_aes=True
+            )
         else:
             own_secret = self._sealing.generate_secret()
             sealed = self._sealing.seal(own_secret, key if self._find_key else peer.key, context)
             agree(peer_secret + own_secret)
-            response = Greeting(self._address, session, sealed)
+            response = Greeting(self._address, session, sealed, has_aes=True)
         return peer, msgspec.msgpack.encode(response)
 
     async def answer_step(self, subject: str, request: bytes) -> bytes:
         """Continue a TLS handshake that `respond` has started."""
         return self.tls.answer_step(subjects.get_request_sender(subject), request)
 
-    def _create_ciphers(self, secrets: bytes, context: bytes) -> tuple[Cipher, Cipher]:
+    def _create_ciphers(
+        self, peer: Greeting, secrets: bytes, context: bytes
+    ) -> tuple[Cipher, Cipher]:
         """Return the ciphers for the requester's frames and for the responder's frames."""
-        return (
-            self._sealing.create_cipher(secrets, b"requester " + context),
-            self._sealing.create_cipher(secrets, b"responder " + context),
-        )
+        # If `has_aes` was changed in transit, the two processes get different keys.
+        create = functools.partial(self._sealing.create_cipher, secrets, use_aes=peer.has_aes)
+        return create(b"requester " + context), create(b"responder " + context)
 
 
 def build_step_subject(handshake_subject: str, address: str) -> str:

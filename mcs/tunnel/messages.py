@@ -61,6 +61,8 @@ class Greeting(msgspec.Struct, frozen=True, array_like=True):
             replicas respond late, so that another replica can respond first.
         tls_role: The sender's `TlsRole`. In a request, `SERVER` demands TLS and `CLIENT` offers it.
         tls_data: The first TLS message, if the responder is the client.
+        has_aes: Whether the sender can encrypt frames with AES-GCM. Unless both processes can,
+            they use ChaCha20-Poly1305, which needs more CPU time.
     """
 
     address: _Address
@@ -70,6 +72,7 @@ class Greeting(msgspec.Struct, frozen=True, array_like=True):
     known: Annotated[tuple[_Address, ...], msgspec.Meta(max_length=256)] = ()
     tls_role: int = TlsRole.NONE
     tls_data: _TlsData = b""
+    has_aes: bool = False
 
 
 class RecordKind(IntEnum):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.adapters.process.sealing import HpkeEncryption
+from mcs.adapters.process.sealing import MESSAGES_PER_AES_KEY, HpkeEncryption
 from mcs.errors import BadSeal
 from mcs.testing.sealing import PlainSealing
 
@@ -58,3 +58,33 @@ def test_decryption_fails_for_modified_ciphertext_or_wrong_associated_data(seali
 def test_encrypting_for_an_invalid_key_fails(sealing, key):
     with pytest.raises(BadSeal):
         sealing("a").seal(b"data", key, b"")
+
+
+@pytest.mark.parametrize("use_aes", [False, True])
+def test_a_cipher_decrypts_only_with_the_same_algorithm_and_counter(sealing, use_aes):
+    sender, receiver, other = (
+        sealing("a").create_cipher(b"secret", b"context", use_aes=each)
+        for each in (use_aes, use_aes, not use_aes)
+    )
+    for counter in 1, MESSAGES_PER_AES_KEY, 2**64 - 2, 2:
+        encrypted = sender.encrypt(counter, b"frame")
+
+        assert receiver.decrypt(counter, encrypted) == b"frame"
+        for cipher, tried in (receiver, counter + 1), (other, counter):
+            with pytest.raises(BadSeal):
+                cipher.decrypt(tried, encrypted)
+
+
+@pytest.mark.parametrize(
+    ("use_aes", "counter", "expected"),
+    [
+        (False, 1, "f561de8e23f0190873c3ddb9a711442158537aa77e"),
+        (True, 2**16 - 1, "a2a28c02d7751ae49242f6fe87059b828a5316f1c2"),
+        (True, 2**16, "9787ac7787f910e120ed725874d294f16d7cef65e2"),
+    ],
+    ids=["chacha of 202b983", "first AES key", "second AES key"],
+)
+def test_the_encryption_of_frames_stays_compatible(sealing, use_aes, counter, expected):
+    cipher = sealing("a").create_cipher(b"secret", b"context", use_aes=use_aes)
+
+    assert cipher.encrypt(counter, b"frame").hex() == expected
