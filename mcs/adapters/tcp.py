@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import logging
 import os
 import resource
@@ -16,12 +17,11 @@ import struct
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
+from mcs.adapters.chunk_sizes import MAX_READ_BYTES, ChunkPool, ChunkSizer
 from mcs.errors import BadSettings, Unavailable
 from mcs.ports import DuplexConnection
 
 CONNECT_TIMEOUT_S: Final = 10.0
-MIN_READ_BYTES: Final = 8 * 1024
-MAX_READ_BYTES: Final = 256 * 1024
 _BACKLOG: Final = 4096
 _ACCEPT_RETRY_S: Final = 0.1
 _RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
@@ -35,32 +35,60 @@ _TCP_OPTIONS: Final = {
     # Without this limit, the kernel accepts megabytes for a peer that does not read.
     "TCP_NOTSENT_LOWAT": MAX_READ_BYTES,
 }
+_SOCKET_OPTIONS: Final[list[tuple[int, int, int | bytes]]] = [
+    # If this process is killed, the kernel must reset the connection. By default it would end the
+    # connection cleanly, and the peer could not tell that the data was truncated.
+    (socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE),
+    (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
+    *(
+        (socket.IPPROTO_TCP, getattr(socket, name), value)
+        for name, value in _TCP_OPTIONS.items()
+        # Not every operating system supports all of these options.
+        if hasattr(socket, name)
+    ),
+]
 
 _logger = logging.getLogger(__name__)
 
 
 class SocketConnection:
-    """An implementation of `mcs.ports.DuplexConnection` on a connected TCP socket."""
+    """An implementation of `mcs.ports.DuplexConnection` on a TCP socket."""
 
-    def __init__(self, connected: socket.socket) -> None:
-        self._socket = connected
+    def __init__(self, tcp_socket: socket.socket, pool: ChunkPool) -> None:
+        self._socket = tcp_socket
         self._loop = asyncio.get_running_loop()
         self._failure = ""
-        self._read_bytes = 0
+        self._sizer = ChunkSizer(pool)
         self._on_broken: Callable[[], None] | None = None
+        # The result of the last `recv`, until `read` returns or raises it.
+        self._received: bytes | OSError | None = None
+        self._is_watched = False
+        # These futures exist while a call waits for the socket.
         self._readable: asyncio.Future[None] | None = None
         self._writable: asyncio.Future[None] | None = None
         self._writing = asyncio.Lock()
-        connected.setblocking(False)
+        tcp_socket.setblocking(False)
         with contextlib.suppress(OSError):
-            # If this process is killed, the kernel must reset the connection. By default it would
-            # end the connection cleanly, and the peer could not tell that the data was truncated.
-            connected.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
-            connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-            for name, value in _TCP_OPTIONS.items():
-                # Not every operating system supports all of these options.
-                if option := getattr(socket, name, 0):
-                    connected.setsockopt(socket.IPPROTO_TCP, option, value)
+            for option in _SOCKET_OPTIONS:
+                tcp_socket.setsockopt(*option)
+
+    async def connect(self, address: tuple[object, ...]) -> None:
+        """Connect a new socket to an IP address and port. If that fails, close the socket.
+
+        Raises:
+            OSError: The connection was refused, or the address is unreachable.
+        """
+        try:
+            code = self._socket.connect_ex(address)
+            if code == errno.EINPROGRESS:
+                await self._wait_until_writable()
+                code = self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+        except BaseException:
+            self.abort()
+            raise
+        if code:
+            self.abort()
+            raise OSError(code, os.strerror(code))
 
     async def read(self) -> bytes:
         """Return the next bytes, or empty bytes once the peer has finished writing.
@@ -68,25 +96,24 @@ class SocketConnection:
         Raises:
             Unavailable: The connection broke.
         """
-        # The caller holds each chunk in memory until it can pass the chunk on. Use large chunks
-        # only for a connection that has shown that its data keeps moving.
-        size = min(max(self._read_bytes // 64, MIN_READ_BYTES), MAX_READ_BYTES)
-        while True:
-            # Wait even if data is available, so that a fast connection lets other tasks run.
+        # Wait even if data is available, so that a fast connection lets other tasks run.
+        while self._received is None:
+            descriptor = self._get_descriptor()
+            # The caller has passed the previous chunk on.
+            self._sizer.release()
+            if not self._is_watched:
+                self._is_watched = True
+                self._loop.add_reader(descriptor, self._receive)
             self._readable = self._loop.create_future()
-            await self._wait(self._readable, self._loop.add_reader, self._loop.remove_reader)
-            try:
-                data = self._socket.recv(size)
-            except BlockingIOError:
-                continue
-            except OSError as error:
-                raise self._fail(error) from error
-            # The kernel reports a reset only once. If a write got that error, a read looks like a
-            # clean end.
-            if not data and self._failure:
-                raise Unavailable(self._failure)
-            self._read_bytes += len(data)
-            return data
+            await self._readable
+        received, self._received = self._received, None
+        if isinstance(received, OSError):
+            raise self._fail(received) from received
+        # The kernel reports a reset only once. If a write got that error, a read looks like a clean
+        # end.
+        if not received and self._failure:
+            raise Unavailable(self._failure)
+        return received
 
     async def write(self, data: bytes) -> None:
         """Send bytes, and wait until the kernel has accepted all of them.
@@ -100,9 +127,7 @@ class SocketConnection:
                 try:
                     rest = rest[self._socket.send(rest) :]
                 except BlockingIOError:
-                    loop = self._loop
-                    self._writable = loop.create_future()
-                    await self._wait(self._writable, loop.add_writer, loop.remove_writer)
+                    await self._wait_until_writable()
                 except OSError as error:
                     raise self._fail(error) from error
 
@@ -119,8 +144,9 @@ class SocketConnection:
 
     async def close(self) -> None:
         """Close the connection. The kernel still delivers the data that was written."""
-        with contextlib.suppress(OSError):
-            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _FINISH_ON_CLOSE)
+        if self._socket.fileno() >= 0:
+            with contextlib.suppress(OSError):
+                self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _FINISH_ON_CLOSE)
         self._close_socket("the connection is closed")
 
     def abort(self) -> None:
@@ -137,28 +163,53 @@ class SocketConnection:
         if (descriptor := self._socket.fileno()) < 0:
             return False
         self._failure = self._failure or reason
-        self._loop.remove_reader(descriptor)
-        self._loop.remove_writer(descriptor)
+        if self._is_watched:
+            self._loop.remove_reader(descriptor)
+        if self._writable is not None:
+            self._loop.remove_writer(descriptor)
         self._socket.close()
+        self._received = None
+        self._sizer.release()
         _wake(self._readable)
         _wake(self._writable)
         return True
 
-    async def _wait(
-        self,
-        ready: asyncio.Future[None],
-        watch: Callable[..., object],
-        unwatch: Callable[[int], object],
-    ) -> None:
-        if (descriptor := self._socket.fileno()) < 0:
-            raise Unavailable(self._failure)
-        watch(descriptor, _wake, ready)
+    def _receive(self) -> None:
+        """Read from the socket for the waiting `read` call.
+
+        The event loop keeps watching the socket between two calls, because starting to watch it
+        costs more than a small read. It stops when data arrives that no call is waiting for.
+        """
+        if self._readable is None or self._readable.done():
+            self._is_watched = False
+            self._loop.remove_reader(self._socket.fileno())
+            return
         try:
-            await ready
+            self._received = self._socket.recv(self._sizer.choose_size())
+        except BlockingIOError:
+            return
+        except OSError as error:
+            self._received = error
+        else:
+            self._sizer.count(len(self._received))
+        self._readable.set_result(None)
+
+    async def _wait_until_writable(self) -> None:
+        descriptor = self._get_descriptor()
+        self._writable = self._loop.create_future()
+        self._loop.add_writer(descriptor, _wake, self._writable)
+        try:
+            await self._writable
         finally:
+            self._writable = None
             # After the socket was closed, its descriptor may belong to another socket.
             if self._socket.fileno() >= 0:
-                unwatch(descriptor)
+                self._loop.remove_writer(descriptor)
+
+    def _get_descriptor(self) -> int:
+        if (descriptor := self._socket.fileno()) < 0:
+            raise Unavailable(self._failure)
+        return descriptor
 
     def _fail(self, error: OSError) -> Unavailable:
         self._failure = self._failure or f"the connection broke: {error}"
@@ -177,6 +228,7 @@ class SystemTcpNetwork:
 
     def __init__(self, bind_address: str = "") -> None:
         self._bind_address = bind_address
+        self._pool = ChunkPool()
         with contextlib.suppress(OSError, ValueError):
             _, highest = resource.getrlimit(resource.RLIMIT_NOFILE)
             resource.setrlimit(resource.RLIMIT_NOFILE, (highest, highest))
@@ -192,9 +244,12 @@ class SystemTcpNetwork:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 for family, address in await _resolve(host, port):
                     try:
-                        return await _connect(family, address)
+                        connection = SocketConnection(socket.socket(family), self._pool)
+                        await connection.connect(address)
                     except OSError as error:
                         reason = os.strerror(error.errno) if error.errno else str(error)
+                    else:
+                        return connection
         except (OSError, ValueError) as error:
             reason = str(error) or f"no response within {CONNECT_TIMEOUT_S:g} s"
         raise Unavailable(f"cannot connect to {host} port {port}: {reason}")
@@ -231,7 +286,7 @@ class SystemTcpNetwork:
                 loop.remove_reader(listener.fileno())
                 loop.call_later(_ACCEPT_RETRY_S, watch)
                 return
-            connection = SocketConnection(client)
+            connection = SocketConnection(client, self._pool)
             task = loop.create_task(serve_client(accept, connection, address[0]))
             tasks.add(task)
             task.add_done_callback(tasks.discard)
@@ -288,22 +343,12 @@ async def _resolve(host: str, port: int) -> list[tuple[int, tuple[object, ...]]]
     """Return the address families and socket addresses of a host name or an IP address."""
     if not 0 < port < 65_536:
         raise ValueError("the port must be between 1 and 65535")
-    try:
-        found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
-    except socket.gaierror:
-        found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    for family in socket.AF_INET, socket.AF_INET6:
+        with contextlib.suppress(OSError):
+            socket.inet_pton(family, host)
+            return [(family, (host, port))]
+    found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
     return [(family, address) for family, _, _, _, address in found]
-
-
-async def _connect(family: int, address: tuple[object, ...]) -> SocketConnection:
-    client = socket.socket(family, socket.SOCK_STREAM)
-    try:
-        client.setblocking(False)
-        await asyncio.get_running_loop().sock_connect(client, address)
-    except BaseException:
-        client.close()
-        raise
-    return SocketConnection(client)
 
 
 def _wake(waiter: asyncio.Future[None] | None) -> None:

@@ -69,7 +69,7 @@ class TunnelConnection:
         # The record that opens or accepts the connection, until it is sent.
         self._first_record = opening
         # The sending direction. `_ending` is the record that follows the unsent data.
-        self._unsent: deque[memoryview] = deque()
+        self._unsent: deque[bytes | memoryview] = deque()
         self._unsent_bytes = 0
         self._credit = INITIAL_WINDOW_BYTES
         self._credit_to_return = 0
@@ -100,9 +100,10 @@ class TunnelConnection:
     @property
     def has_ended(self) -> bool:
         """Whether the connection will neither send nor need any more records."""
+        if self._ending is not None or self._first_record is not None or self._unsent:
+            return False
         is_over = self._has_finished and (self._has_peer_finished or self._is_closed)
-        is_flushed = self._ending is None and self._first_record is None and not self._unsent
-        return is_flushed and (is_over or self._is_peer_closed or self._failure is not None)
+        return is_over or self._is_peer_closed or self._failure is not None
 
     @property
     def _is_congested(self) -> bool:
@@ -115,8 +116,9 @@ class TunnelConnection:
             Unavailable: The connection broke. The data that arrived earlier is returned first.
         """
         # The caller has passed the previous chunk on, so its memory is free only now.
-        self._resize_window(-self._lent_bytes)
-        self._lent_bytes = 0
+        if self._lent_bytes:
+            self._resize_window(-self._lent_bytes)
+            self._lent_bytes = 0
         self._grant_credit()
         while not self._received:
             self._release_if_ended()
@@ -146,7 +148,7 @@ class TunnelConnection:
         if self._has_finished:
             raise Unavailable("cannot write to a connection after finishing writing")
         if data:
-            self._unsent.append(memoryview(data))
+            self._unsent.append(data)
             self._unsent_bytes += len(data)
             self._has_written = True
             self._schedule(self)
@@ -189,17 +191,23 @@ class TunnelConnection:
         if self._failure is not None:
             callback()
 
-    async def wait_for_answer(self) -> None:
-        """Wait until the peer has accepted the connection.
+    async def wait_for_answer(self, timeout_s: float) -> bool:
+        """Wait for the peer's next record, and return whether it has accepted the connection.
 
         Raises:
             Refused: The peer refused the connection.
             ReplicaDraining: The peer process is shutting down.
             Unavailable: The session ended.
         """
-        while not self._is_accepted:
+        if not self.is_answered:
+            timer = asyncio.get_running_loop().call_later(timeout_s, self._notify)
+            try:
+                await self._wait()
+            finally:
+                timer.cancel()
+        if not self._is_accepted:
             self._check_usable()
-            await self._wait()
+        return self._is_accepted
 
     def accept(self) -> None:
         """Report to the peer that its connection is open."""
@@ -265,13 +273,15 @@ class TunnelConnection:
         size_bytes = 0
         if self._first_record is not None:
             records.append(self._first_record)
-            size_bytes, self._first_record = len(self._first_record.data), None
+            size_bytes = len(self._first_record.data) + len(self._first_record.tenant.encode())
+            self._first_record = None
         if self._credit_to_grant:
             records.append(Record(RecordKind.CREDIT, self.id, self._credit_to_grant))
         if self._credit_to_return:
             records.append(Record(RecordKind.RETURN_CREDIT, self.id, self._credit_to_return))
         self._credit_to_grant = self._credit_to_return = 0
-        if data := self._take_unsent(min(max_bytes, self._credit)):
+        data = self._take_unsent(min(max_bytes, self._credit)) if self._unsent else b""
+        if data:
             records.append(Record(RecordKind.DATA, self.id, 0, data))
             self._credit -= len(data)
             COUNTERS["tunnel_sent_bytes", self._budget.cluster] += len(data)
@@ -345,11 +355,13 @@ class TunnelConnection:
         while self._unsent and max_bytes > 0:
             part = self._unsent.popleft()
             if len(part) > max_bytes:
+                part = memoryview(part)
                 self._unsent.appendleft(part[max_bytes:])
                 part = part[:max_bytes]
             parts.append(part)
             max_bytes -= len(part)
             self._unsent_bytes -= len(part)
+        # This copies nothing if the only part is a whole chunk.
         return b"".join(parts)
 
     def _discard_unsent(self) -> None:

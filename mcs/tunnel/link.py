@@ -19,8 +19,9 @@ from mcs.ports import Cipher, Clock
 from mcs.tunnel.limits import MIB, PeerBudget, TrafficMeter
 from mcs.tunnel.messages import HEADER, ProtocolViolation, Record, TunnelFrame
 
-# The most data in one frame. NATS accepts messages of up to 1 MiB.
-FRAME_BYTES: Final = 256 * 1024
+# The most data in one frame. Large frames need less CPU time, above all in nats-server. A NATS
+# message has up to 1 MiB, which must also hold the fields of the records and one more request.
+FRAME_BYTES: Final = 768 * 1024
 # A session can always have this many unacknowledged bytes.
 MIN_IN_FLIGHT_BYTES: Final = 256 * 1024
 # This limit permits 133 MiB/s at a round-trip time of 60 ms.
@@ -103,18 +104,24 @@ class ReliableLink:
         """Whether any authentic frame has arrived."""
         return self._received_counter > 0
 
+    @property
+    def has_lost_batches(self) -> bool:
+        """Whether records wait for their retransmission."""
+        return bool(self._lost)
+
     def build_frame(self, collect: Callable[[int], list[Record]]) -> bytes | None:
         """Return the next NATS message, or None if there is nothing to send.
 
         `collect` is called for new records only if the peer's window has room for them. It gets the
         number of data bytes that fit into the frame.
         """
+        window = self._compute_sending_window()
         # On a slow network, a large frame would take so long that the session would seem silent.
-        room_bytes = min(max(self._peer_window, MIN_IN_FLIGHT_BYTES) // 8, FRAME_BYTES)
+        room_bytes = min(window // 8, FRAME_BYTES)
         batch = None
         if self._lost:
             batch = self._lost.popleft()
-        elif self._has_room() and (records := collect(room_bytes)):
+        elif self._unacknowledged_bytes < window and (records := collect(room_bytes)):
             batch = _Batch(records, _measure(records))
             self._count_unacknowledged(batch.size_bytes)
         elif not self.is_frame_due:
@@ -183,11 +190,11 @@ class ReliableLink:
             self._lost.extendleft(reversed(self._in_flight))
             self._in_flight.clear()
 
-    def _has_room(self) -> bool:
-        return self._unacknowledged_bytes < MIN_IN_FLIGHT_BYTES or (
-            self._unacknowledged_bytes < self._peer_window
-            and self._budget.unacknowledged_bytes < self._budget.buffer_bytes
-        )
+    def _compute_sending_window(self) -> int:
+        """Return how many unacknowledged bytes this end may send."""
+        if self._budget.unacknowledged_bytes >= self._budget.buffer_bytes:
+            return MIN_IN_FLIGHT_BYTES
+        return max(self._peer_window, MIN_IN_FLIGHT_BYTES)
 
     def _count_unacknowledged(self, size_bytes: int) -> None:
         self._unacknowledged_bytes += size_bytes

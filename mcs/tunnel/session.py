@@ -35,6 +35,12 @@ IDLE_AFTER_S: Final = 300.0
 REPLACEMENT_CHECK_S: Final = 3.0
 # A peer that lets this many refusals pile up does not acknowledge what it receives.
 MAX_QUEUED_REFUSALS: Final = 16_384
+# A small frame costs about as much CPU time as all other work for a connection. While several
+# connections are sending, a session therefore collects records for this long after a small frame.
+BATCH_S: Final = 0.002
+_SMALL_FRAME_BYTES: Final = 16 * 1024
+# With fewer connections, waiting would add latency, but would rarely save a frame.
+_BUSY_CONNECTIONS: Final = 4
 # One connection adds at most five records to a frame.
 _FULL_FRAME_RECORDS: Final = MAX_RECORDS - 5
 
@@ -88,6 +94,9 @@ class TunnelSession:
         self._last_id = 0
         # The connections with records to send, which take turns.
         self._ready: OrderedDict[int, TunnelConnection] = OrderedDict()
+        # The connection that has sent last, and whether the last frame changed that connection.
+        self._last_sender = 0
+        self._has_sender_changed = False
         self._refusals: deque[Record] = deque()
         self._wake = asyncio.Event()
         self._used_s = clock.monotonic()
@@ -150,7 +159,9 @@ class TunnelSession:
             self.end(f"cluster {cluster} violated the tunnel protocol: {error}")
         if self._link.has_peer_left:
             self.end(f"the process in cluster {cluster} that carried the connection has stopped")
-        self._wake.set()
+        # An acknowledgement can make room for the connections that are waiting.
+        if self._ready or self._refusals or self._link.is_frame_due or self._link.has_lost_batches:
+            self._wake.set()
 
     def end(self, reason: str) -> None:
         """Reset all connections with the error message `reason`, and make `run` return."""
@@ -175,8 +186,12 @@ class TunnelSession:
                     await self._wake.wait()
                     continue
                 await self._send(message)
-                # Publishing does not yield to the event loop. Let the writers provide more data.
-                await asyncio.sleep(0)
+                is_busy = self._has_sender_changed and len(self._connections) >= _BUSY_CONNECTIONS
+                if is_busy and len(message) < _SMALL_FRAME_BYTES:
+                    await self._clock.sleep(BATCH_S)
+                else:
+                    # Publishing does not yield to the event loop. Let writers provide more data.
+                    await asyncio.sleep(0)
         finally:
             for watcher in watchers:
                 watcher.cancel()
@@ -244,12 +259,15 @@ class TunnelSession:
     def _collect(self, room_bytes: int) -> list[Record]:
         """Return the records for the next frame, with about `room_bytes` bytes of data."""
         records: list[Record] = []
+        self._has_sender_changed = False
         while self._refusals and room_bytes > 0 and len(records) < _FULL_FRAME_RECORDS:
             records.append(self._refusals.popleft())
             room_bytes -= len(records[-1].data)
         while self._ready and room_bytes > 0 and len(records) < _FULL_FRAME_RECORDS:
             _, connection = self._ready.popitem(last=False)
             room_bytes -= connection.collect(records, room_bytes)
+            self._has_sender_changed |= connection.id != self._last_sender
+            self._last_sender = connection.id
             if connection.has_ended:
                 self._forget(connection)
         return records

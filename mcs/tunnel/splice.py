@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Final
 
 from mcs.errors import Unavailable
 from mcs.ports import DuplexConnection
@@ -13,6 +13,44 @@ from mcs.tunnel.limits import BandwidthLimiter
 # After a connection breaks, the data that it has already received has this long to be passed on.
 # That data often explains the failure, as an HTTP error response does.
 GRACE_S: Final = 1.0
+
+
+class _SpliceProgress:
+    """The results of the directions that have ended, and a future for the end of the copying.
+
+    `asyncio.wait` and `asyncio.gather` could do the same, but take more CPU time per connection.
+    """
+
+    def __init__(self, needed_results: int) -> None:
+        self.ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self.results: list[bool] = []
+        self._needed_results = needed_results
+        self._grace: asyncio.TimerHandle | None = None
+
+    @property
+    def is_clean(self) -> bool:
+        """Whether enough directions were copied to their end."""
+        return self.results.count(True) >= self._needed_results
+
+    def add_result(self, is_complete: bool) -> None:
+        """Record that a direction was copied to its end, or that its sink broke."""
+        self.results.append(is_complete)
+        if len(self.results) >= self._needed_results:
+            self.end()
+        elif not is_complete:
+            self.report_break()
+
+    def report_break(self) -> None:
+        """End the copying after the grace period."""
+        if self._grace is None and not self.ended.done():
+            self._grace = self.ended.get_loop().call_later(GRACE_S, self.end)
+
+    def end(self) -> None:
+        """End the copying now."""
+        if self._grace is not None:
+            self._grace.cancel()
+        if not self.ended.done():
+            self.ended.set_result(None)
 
 
 async def splice(
@@ -35,44 +73,42 @@ async def splice(
         limiters: Bandwidth limits, each of which applies to the sum of both directions.
         half_close: If false, the end of either direction also ends the other direction.
     """
-    loop = asyncio.get_running_loop()
-    broken: asyncio.Future[None] = loop.create_future()
+    progress = _SpliceProgress(needed_results=2 if half_close else 1)
 
-    def report_break() -> None:
-        if not broken.done():
-            broken.set_result(None)
+    async def copy(origin: DuplexConnection, sink: DuplexConnection) -> None:
+        try:
+            progress.add_result(await _copy(origin, sink, count, limiters))
+        except BaseException:
+            progress.end()
+            raise
 
     # A direction notices a break only while it reads from or writes to the broken connection. Both
     # directions can be waiting for the other connection instead.
     for connection in (one, other):
         if call_when_broken := getattr(connection, "call_when_broken", None):
-            call_when_broken(report_break)
-    directions = [
-        asyncio.create_task(_copy(origin, sink, count, limiters, report_break))
-        for origin, sink in ((one, other), (other, one))
-    ]
-    copying = asyncio.gather(*directions)
-    awaited: list[asyncio.Future[Any]] = [copying] if half_close else [*directions]
+            call_when_broken(progress.report_break)
+    directions = [asyncio.create_task(copy(one, other)), asyncio.create_task(copy(other, one))]
     unclosed: Sequence[DuplexConnection] = (one, other)
     try:
-        await asyncio.wait([*awaited, broken], return_when=asyncio.FIRST_COMPLETED)
-        if not any(each.done() for each in awaited):
-            await asyncio.wait(awaited, timeout=GRACE_S, return_when=asyncio.FIRST_COMPLETED)
+        await progress.ended
         for direction in directions:
+            if direction.done():
+                direction.result()
             direction.cancel()
-        results = [direction.result() for direction in directions if direction.done()]
-        if results.count(True) >= (2 if half_close else 1):
+        if progress.is_clean:
             await one.close()
             await other.close()
             unclosed = ()
     except Unavailable:
         pass
     finally:
+        progress.end()
         for connection in unclosed:
             connection.abort()
-        for direction in directions:
-            direction.cancel()
-        await asyncio.gather(copying, *directions, return_exceptions=True)
+        if len(progress.results) < len(directions):
+            for direction in directions:
+                direction.cancel()
+            await asyncio.gather(*directions, return_exceptions=True)
 
 
 async def _copy(
@@ -80,7 +116,6 @@ async def _copy(
     sink: DuplexConnection,
     count: Callable[[int], None],
     limiters: Sequence[BandwidthLimiter],
-    report_break: Callable[[], None],
 ) -> bool:
     """Copy one direction to its end. Return False if `sink` breaks first.
 
@@ -95,7 +130,6 @@ async def _copy(
                 return True
             await sink.write(data)
         except Unavailable:
-            report_break()
             return False
         count(len(data))
         for limiter in limiters:

@@ -314,17 +314,13 @@ class Tunnels:
         self, session: TunnelSession, connection: TunnelConnection, started_s: float, *, retry: bool
     ) -> None:
         """Wait until the peer accepts a connection, for as long as the peer shows signs of life."""
-        while not connection.is_answered:
+        while not await connection.wait_for_answer(RETRY_S):
             waited_s = self._clock.monotonic() - started_s
             is_silent = not (session.is_usable or session.is_retired)
             if waited_s >= OPEN_TIMEOUT_S or (
                 is_silent and (retry or waited_s >= RESPONSE_TIMEOUT_S)
             ):
                 raise Unavailable(f"a new connection got no answer within {waited_s:.0f} s")
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(RETRY_S):
-                    await connection.wait_for_answer()
-        await connection.wait_for_answer()
 
     async def _respond_to_handshake(self, subject: str, request: bytes) -> bytes:
         cluster, id = subjects.get_request_sender(subject), next(self._session_ids)
