@@ -108,7 +108,7 @@ class MessageFilter(asyncio.BufferedProtocol):
         content_start = end = line_end + len(_LINE_END)
         # The line of a message is `MSG subject sid [reply] size` or, if the content starts with
         # headers, `HMSG subject sid [reply] header_size size`.
-        kind, *fields = self._buffer[start:line_end].split(b" ")
+        kind, *fields = bytes(self._view[start:line_end]).split(b" ")
         if kind in (b"MSG", b"HMSG"):
             content_end = content_start + int(fields[-1])
             end = content_end + len(_LINE_END)
