@@ -102,17 +102,17 @@ async def measure_speed(testbed: TunnelTestbed, report: Report, *, short: bool) 
 
 async def measure_cpu(testbed: TunnelTestbed, report: Report, *, short: bool) -> None:
     """Measure the CPU time for transfers and for new connections."""
-    rounds = 4 if short else 12
+    rounds = 4 if short else 8
 
     def transfer_both_ways(port: int) -> None:
         for direction in Direction.DOWNLOAD, Direction.UPLOAD:
-            time_transfer(port, direction, 64 * MIB)
+            time_transfer(port, direction, 128 * MIB)
 
     concurrent = functools.partial(time_connections, connections=800, clients=CLIENTS)
     sequential = functools.partial(time_connections, connections=400, clients=1)
     # Each case has a load, a unit, and the factor that converts a round's CPU seconds to that unit.
     cases: dict[str, tuple[Callable[[int], object], str, float]] = {
-        "a GiB": (transfer_both_ways, "s", 1024 / 128),
+        "a GiB": (transfer_both_ways, "s", 1024 / 256),
         f"a new connection, {CLIENTS} at a time": (concurrent, "ms", 1000 / 800),
         "a new connection, one at a time": (sequential, "ms", 1000 / 400),
     }
