@@ -1,4 +1,4 @@
-"""The ports that the containers of a proxy declare, and the ports that Services select."""
+"""The ports that a proxy declares, and the ports that Services select."""
 
 from __future__ import annotations
 
@@ -35,8 +35,19 @@ def get_named_ports(proxy: Pod) -> dict[str, int]:
 
 
 def list_declared_tcp_ports(proxy: Pod) -> set[int]:
-    """Return the numbers of a proxy's TCP container ports."""
-    return {port.container_port for port in _iterate_ports(proxy) if port.protocol == "TCP"}
+    """Return the TCP ports that a proxy declares as container ports or for Prometheus."""
+    ports = {port.container_port for port in _iterate_ports(proxy) if port.protocol == "TCP"}
+    annotations = proxy.metadata.annotations or {}
+    scraped_port = parse_port_number(annotations.get("prometheus.io/port", ""))
+    if scraped_port and annotations.get("prometheus.io/scrape") != "false":
+        ports.add(scraped_port)
+    return ports
+
+
+def parse_port_number(text: str) -> int:
+    """Return the port number in a text, or 0 if the text is not a valid port number."""
+    digits = text.strip()
+    return int(digits) if digits.isdecimal() and len(digits) <= 5 and int(digits) < 2**16 else 0
 
 
 def is_tcp(port: ServicePort) -> bool:

@@ -17,6 +17,7 @@ from mcs.kubernetes.container_ports import (
     get_named_ports,
     list_declared_tcp_ports,
     list_tcp_service_ports,
+    parse_port_number,
     resolve_target_port,
 )
 from mcs.kubernetes.json_data import Json, get_dict, get_list
@@ -142,9 +143,9 @@ def parse_stand_in_choice(proxy: Pod, keys: Keys) -> StandInChoice:
         return StandInChoice()
     if (word := value.strip().lower()) in {"", "true", "false"}:
         return StandInChoice(is_wanted=word != "false")
-    parts = [part.strip() for part in value.split(",")]
-    if all(part.isdecimal() and len(part) <= 5 and 0 < int(part) <= MAX_PORT for part in parts):
-        return StandInChoice(is_wanted=True, ports=frozenset(map(int, parts)))
+    ports = frozenset(map(parse_port_number, value.split(",")))
+    if all(ports):
+        return StandInChoice(is_wanted=True, ports=ports)
     return StandInChoice(
         error=(
             f"the annotation {keys.stand_in_annotation} is invalid, so mcs ignores it. Set it to "
