@@ -24,6 +24,7 @@ from typing import Final, NamedTuple
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.shared_services import ServiceKey
+from mcs.agent.gateway.clients import GatewayClientAuthorizer
 from mcs.agent.gateway.pod_connections import connect_to_pod, forward_traffic
 from mcs.agent.gateway.slices import EndpointSliceWriter
 from mcs.agent.stand_ins.controller import StandInController
@@ -53,7 +54,6 @@ from mcs.ports import DuplexConnection
 from mcs.runtime.counters import COUNTERS
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.services import CachedService, ServiceInformer
-from mcs.runtime.network_policies import NetworkPolicyAuthorizer
 from mcs.runtime.workqueue import WorkQueue
 from mcs.tunnel.limits import BandwidthLimiter
 
@@ -143,9 +143,7 @@ class ServiceGateway:
         self._services = services
         self._stand_ins = stand_ins
         self._changed = changed
-        self._clients = NetworkPolicyAuthorizer(
-            context.cluster, context.clock, context.namespaces, context.settings.lease.namespace
-        )
+        self._clients = GatewayClientAuthorizer(context)
         self._connections = 0
         self._service_connections = Counter[ServiceKey]()
         self._turns = itertools.count(1)
@@ -165,7 +163,7 @@ class ServiceGateway:
         self._queue = WorkQueue(self._sync_service, context.clock, name="gateway", workers=WORKERS)
         self._slices = EndpointSliceWriter(context, self._queue.add)
         self._probes = WorkQueue(self._probe, context.clock, name="gateway ways", workers=WORKERS)
-        informers = context.pods, context.namespaces, services, self._slices, self._clients
+        informers = context.pods, context.namespaces, services, self._slices, self._clients.policies
         self._synced = [informer.synced for informer in (*informers, stand_ins)]
         if self._servers is not None:
             context.pods.add_event_handler(self._on_pod)
@@ -177,7 +175,7 @@ class ServiceGateway:
         try:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._slices.run())
-                tasks.create_task(self._clients.run())
+                tasks.create_task(self._clients.policies.run())
                 for synced in self._synced:
                     await synced.wait()
                 self._inherited_ports = self._slices.list_ports()
@@ -411,6 +409,11 @@ class ServiceGateway:
         if listening := self._listening.pop(key, None):
             await listening.stack.aclose()
 
+    def _is_at_limit(self, remote: _RemotePod) -> bool:
+        is_busy = self._connections >= MAX_CONNECTIONS // 2
+        limit = MAX_POD_CONNECTIONS_WHEN_BUSY if is_busy else MAX_POD_CONNECTIONS
+        return remote.connections >= limit or self._connections >= MAX_CONNECTIONS
+
     async def _accept(
         self, key: ServiceKey, port: ServicePort, client: DuplexConnection, address: str
     ) -> None:
@@ -422,27 +425,23 @@ class ServiceGateway:
         available = self._list_available_pods(key)
         if not available:
             raise Unavailable(f"no pod of Service {'/'.join(key)} is ready")
-        limit = (
-            MAX_POD_CONNECTIONS
-            if self._connections < MAX_CONNECTIONS // 2
-            else MAX_POD_CONNECTIONS_WHEN_BUSY
-        )
-        remote = min(available, key=lambda other: (other.connections >= limit, other.turn))
-        if remote.connections >= limit or self._connections >= MAX_CONNECTIONS:
-            raise Unavailable(f"Service {'/'.join(key)} has too many connections to remote pods")
+        remote = min(available, key=lambda other: (self._is_at_limit(other), other.turn))
         remote.turn = next(self._turns)
         number = resolve_target_port(port, remote.pod)
         if number is None:
             raise Unavailable(f"pod {remote.pod.metadata.name} has no port {port.target_port}")
         names = [name for name, other in get_named_ports(remote.pod).items() if other == number]
-        # Count the connection before the first `await`, so that concurrent connections cannot
+        # This check can take seconds, so it comes before the client counts toward the limits.
+        if not await self._clients.is_allowed(address, remote.pod, number, names):
+            raise Unavailable(f"no NetworkPolicy allows connections from {address}")
+        if self._is_at_limit(remote):
+            raise Unavailable(f"Service {'/'.join(key)} has too many connections to remote pods")
+        # Count the connection before the next `await`, so that concurrent connections cannot
         # exceed the limits.
         remote.connections += 1
         self._connections += 1
         self._service_connections[key] += 1
         try:
-            if not await self._clients.is_allowed(address, remote.pod, number, *names):
-                raise Unavailable(f"no NetworkPolicy allows connections from {address}")
             try:
                 pod = await connect_to_pod(self._streams, remote.route.target, remote.pod, number)
             except Unavailable:

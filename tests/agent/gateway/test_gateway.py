@@ -1,5 +1,7 @@
 """Tests for the gateway, which connects Services to their remote pods."""
 
+import contextlib
+
 import pytest
 
 from mcs.agent.feedback import feedback
@@ -324,10 +326,13 @@ async def test_network_policies_apply_to_clients_of_the_gateway():
                 await settled()
 
         source.cluster.before = count
-        hub, page = Client(b"hub"), Client(b"page")
-        async with source.connected(hub, "10.0.0.5"), source.connected(page, "10.0.0.5"):
-            await eventually(lambda: (hub.heard, page.heard) == (b"HUB", b"PAGE"))
-        assert len(asked) == 1
+        clients = [Client(b"hub") for _ in range(10)]
+        async with contextlib.AsyncExitStack() as stack:
+            for client in clients:
+                await stack.enter_async_context(source.connected(client, "10.0.0.5"))
+            await eventually(lambda: all(client.heard == b"HUB" for client in clients))
+        # The connections that arrive during the first lookup share the second lookup.
+        assert len(asked) == 2
 
 
 async def test_a_missing_endpoint_slice_permission_is_shown_in_the_ready_condition():
