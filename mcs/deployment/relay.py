@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import cast
 
+from mcs.admission.relay_policies import build_relay_policies
 from mcs.deployment.permissions import PermissionScope
 from mcs.deployment.protection import (
     build_disruption_budget,
@@ -23,7 +24,15 @@ from mcs.deployment.workloads import (
     build_service_monitor_objects,
 )
 from mcs.kubernetes.json_data import Json, get_dict
-from mcs.names import ALIAS_PORTS, RELAY_APP, REPLICA_PORT, STAND_IN_PORT, format_stand_in_namespace
+from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
+from mcs.names import (
+    ALIAS_PORTS,
+    RELAY_APP,
+    REPLICA_PORT,
+    STAND_IN_PORT,
+    Keys,
+    format_stand_in_namespace,
+)
 from mcs.networking.alias_services import DNS_SERVER_LABELS, RELAY_SELECTOR_LABELS
 from mcs.settings import SOURCE
 
@@ -41,6 +50,8 @@ def build_relay_objects(
     namespace = settings.namespace
     for_stand_ins = [
         build_restricted_namespace(format_stand_in_namespace(namespace)),
+        # The policies precede the RBAC objects, so that the relay's writes are always restricted.
+        *build_relay_policies(namespace, Keys(settings.domain)),
         build_stand_in_network_policy(settings),
         *build_stand_in_priority_objects(format_stand_in_namespace(namespace)),
         build_service(RELAY_APP, namespace, {"stand-ins": (STAND_IN_PORT, STAND_IN_PORT)}),
@@ -68,7 +79,11 @@ def build_relay_objects(
 def _build_rbac(namespace: str, roles: Sequence[str]) -> list[Json]:
     account = build_account_subject(RELAY_APP, namespace)
     needed = [each for each in RELAY_PERMISSIONS if {*each.roles} <= {*roles}]
-    scopes = {PermissionScope.CLUSTER: "", PermissionScope.OWN_NAMESPACE: namespace}
+    scopes = {
+        PermissionScope.CLUSTER: "",
+        PermissionScope.OWN_NAMESPACE: namespace,
+        PermissionScope.NODE_LEASES: LEASE_NAMESPACE,
+    }
     objects: list[Json] = []
     for scope, within in scopes.items():
         if rules := [build_rule(each) for each in needed if each.scope is scope]:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from mcs.admission.relay_policies import RELAY_LEASES_POLICY, RELAY_PODS_POLICY
 from mcs.deployment.permissions import (
+    COORDINATION_GROUP,
     Permission,
     PermissionScope,
 )
@@ -61,6 +63,23 @@ RELAY_PERMISSIONS: Final = (
         group="networking.k8s.io",
     ),
     CILIUM_PERMISSION,
+    Permission(
+        PermissionScope.CLUSTER,
+        ["pods/status"],
+        ["patch"],
+        "remove failed remote pods from their Services while no agent runs",
+        RELAY_PODS_POLICY,
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.NODE_LEASES,
+        ["leases"],
+        [*_WATCH, "patch"],
+        "keep virtual nodes Ready while no agent runs. This rule applies only in kube-node-lease",
+        RELAY_LEASES_POLICY,
+        group=COORDINATION_GROUP,
+        roles=[SOURCE],
+    ),
 )
 
 AGENT_RELAY_PERMISSIONS: Final = (

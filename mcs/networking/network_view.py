@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.kubernetes.kinds import CamelCaseStruct, Kind, Object
+from mcs.kubernetes.kinds import CamelCaseStruct, Condition, Kind, Object
 
 
 class _NamedPort(CamelCaseStruct, frozen=True, kw_only=True):
@@ -19,6 +19,7 @@ class _PortOwner(CamelCaseStruct, frozen=True, kw_only=True):
 
 
 class _NetworkSpec(CamelCaseStruct, frozen=True, kw_only=True):
+    node_name: str = ""
     host_network: bool = False
     hostname: str = ""
     subdomain: str = ""
@@ -31,28 +32,23 @@ class _PodAddress(CamelCaseStruct, frozen=True, kw_only=True):
     ip: str = ""
 
 
-class _Condition(CamelCaseStruct, frozen=True, kw_only=True):
-    type: str = ""
-    status: str = ""
-
-
 class _NetworkStatus(CamelCaseStruct, frozen=True, kw_only=True):
     phase: str = ""
-    conditions: tuple[_Condition, ...] | None = None
+    conditions: tuple[Condition, ...] | None = None
     pod_ip: str | None = msgspec.field(name="podIP", default=None)
     pod_ips: tuple[_PodAddress, ...] | None = msgspec.field(name="podIPs", default=None)
 
 
 class NetworkPod(Object, frozen=True, kw_only=True):
-    """A pod with its names, its addresses, its named ports and its ServiceAccount."""
+    """A pod with its names, addresses, readiness, named ports and ServiceAccount."""
 
     spec: _NetworkSpec = _NetworkSpec()
     status: _NetworkStatus = _NetworkStatus()
 
-    @property
-    def is_ready(self) -> bool:
-        """Whether the pod's `Ready` condition is true."""
-        return _Condition(type="Ready", status="True") in (self.status.conditions or ())
+    def get_ready_condition(self) -> Condition:
+        """Return the pod's `Ready` condition, or an empty condition if the pod has none."""
+        conditions = self.status.conditions or ()
+        return next((each for each in conditions if each.type == "Ready"), Condition())
 
     def get_named_ports(self) -> dict[str, int]:
         """Return the number of each named container port."""

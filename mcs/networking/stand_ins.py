@@ -67,6 +67,8 @@ class StandInRoute(CamelCaseStruct, frozen=True, kw_only=True):
         ports: The TCP ports to forward.
         named_ports: The numbers of the named container ports, which NetworkPolicies may use.
         tested_ports: The ports that the target's relay must reach before the pod becomes ready.
+        is_target_lost: Whether the target's agent has stopped reporting the pod's readiness. The
+            stand-in is then ready only while the target's relay sees a ready pod.
     """
 
     target: str
@@ -76,6 +78,7 @@ class StandInRoute(CamelCaseStruct, frozen=True, kw_only=True):
     ports: tuple[int, ...] = ()
     named_ports: dict[str, int] = {}
     tested_ports: tuple[int, ...] = ()
+    is_target_lost: bool = False
 
 
 class StandIn(NamedTuple):
@@ -161,6 +164,7 @@ def build_route(
     services: Iterable[ServiceSpec],
     tested_services: Iterable[ServiceSpec],
     extra_ports: Iterable[int] = (),
+    is_target_lost: bool = False,
 ) -> StandInRoute:
     """Build the route of a proxy's stand-in.
 
@@ -170,6 +174,7 @@ def build_route(
         services: All Services that select the pod.
         tested_services: The Services that must be able to reach the pod before it becomes ready.
         extra_ports: The ports from the pod's `stand-in` annotation.
+        is_target_lost: Whether the scheduler has declared the target lost.
     """
     ports = {*list_declared_tcp_ports(proxy), *list_target_ports(proxy, services), *extra_ports}
     return StandInRoute(
@@ -180,6 +185,7 @@ def build_route(
         ports=tuple(sorted(ports - {READINESS_PORT})),
         named_ports=get_named_ports(proxy),
         tested_ports=tuple(sorted(list_target_ports(proxy, tested_services))),
+        is_target_lost=is_target_lost,
     )
 
 

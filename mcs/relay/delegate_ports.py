@@ -33,10 +33,11 @@ MAX_CHECKED_PODS: Final = 100
 MAX_TESTED_PORTS: Final = 32
 """The maximum number of ports of one pod that get a test connection."""
 
-# The answer to a check has one number for each pod: one of these three, or a blocked port.
+# The answer to a check has one number for each pod: one of these four, or a blocked port.
 REACHABLE: Final = 0
 UNTESTED: Final = -1
 NO_DELEGATE: Final = -2
+NOT_READY: Final = -3
 
 # Linux repeats a lost SYN packet after one and after three seconds.
 CONNECT_TIMEOUT_S: Final = 4.0
@@ -60,10 +61,14 @@ class PodPortRequest(msgspec.Struct, frozen=True):
 
 
 class PodCheck(msgspec.Struct, frozen=True):
-    """A request for whether the relay can reach these ports of a proxy's delegate."""
+    """A request for whether the relay can reach these ports of a proxy's delegate.
+
+    Only a request with `must_be_ready` gets the answer `NOT_READY`. Older relays ignore that field.
+    """
 
     proxy: str
     ports: Annotated[tuple[_Port, ...], msgspec.Meta(max_length=MAX_TESTED_PORTS)] = ()
+    must_be_ready: bool = False
 
 
 class ReachabilityRequest(msgspec.Struct, frozen=True):
@@ -135,6 +140,8 @@ class DelegatePortServer:
         delegate = self._context.pods.get_delegate(source, pod.proxy)
         if delegate is None:
             return NO_DELEGATE
+        if pod.must_be_ready and not delegate.is_serving:
+            return NOT_READY
         tests = self._tests.setdefault(delegate.uid, {})
         policies = [*self._policies.get_policies(delegate.namespace)]
         for port in pod.ports:

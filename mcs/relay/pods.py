@@ -62,6 +62,11 @@ class PodIdentity(NamedTuple):
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
 
+    @property
+    def is_serving(self) -> bool:
+        """Whether a delegate is ready and not terminating, so that a Service would use it."""
+        return self.is_ready and self.deadline_s is None
+
 
 PodListener = Callable[[PodIdentity | None, PodIdentity | None], None]
 """A callback that receives a pod before and after a change. It must not block."""
@@ -188,7 +193,7 @@ class PodDirectory:
         return identity._replace(
             hostname=spec.hostname,
             subdomain=spec.subdomain,
-            is_ready=pod.is_ready,
+            is_ready=pod.get_ready_condition().status == "True",
             created=metadata.creation_timestamp or "",
             uses_source_api=make_alias_name(owner.source, API_SERVER) in aliases,
             peer_services=tuple(filter(None, peers)),

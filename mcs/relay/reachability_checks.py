@@ -20,6 +20,7 @@ from mcs.relay.delegate_ports import (
     CHECK_TOPIC,
     MAX_CHECKED_PODS,
     NO_DELEGATE,
+    NOT_READY,
     REACHABLE,
     UNTESTED,
     PodCheck,
@@ -138,6 +139,8 @@ class ReachabilityChecker:
 def _explain(target: str, result: int) -> str:
     if result == REACHABLE:
         return ""
+    if result == NOT_READY:
+        return f"the pod is not ready in cluster {target}. Check its state in that cluster"
     if result < 0:
         return (
             f"the relay of cluster {target} finds no running pod with an address of its own. Check "

@@ -18,11 +18,11 @@ import msgspec
 
 from mcs.errors import Refused, Unavailable
 from mcs.names import STAND_IN_PORT, format_stand_in_namespace
-from mcs.networking.network_policies import IngressClient
 from mcs.networking.stand_ins import StandIn, StandInRoute
 from mcs.ports import DuplexConnection
 from mcs.relay.context import RelayContext
 from mcs.relay.delegate_ports import CONNECT_TOPIC, MAX_TESTED_PORTS, PodCheck, PodPortRequest
+from mcs.relay.node_keeper import VirtualNodeKeeper
 from mcs.relay.pods import PodIdentity
 from mcs.relay.reachability_checks import CheckedPod, ReachabilityChecker
 from mcs.runtime.endless_tasks import EndlessTaskGroup
@@ -48,7 +48,10 @@ class _Greeting(msgspec.Struct, frozen=True):
 
 
 class StandInListener:
-    """The relay controller that instructs stand-ins and forwards their connections."""
+    """The relay controller that instructs stand-ins and forwards their connections.
+
+    It also runs the `VirtualNodeKeeper`, which shares its cache of stand-ins.
+    """
 
     def __init__(self, context: RelayContext) -> None:
         cluster, clock = context.cluster, context.clock
@@ -59,6 +62,7 @@ class StandInListener:
             cluster, clock, context.namespaces, context.settings.namespace
         )
         self._checker = ReachabilityChecker(context.tunnels, clock)
+        self._keeper = VirtualNodeKeeper(context, self._stand_ins)
         self._any_changed = asyncio.Event()
         # The event that wakes up the subscription of each stand-in, by uid.
         self._subscriptions: dict[str, asyncio.Event] = {}
@@ -69,7 +73,7 @@ class StandInListener:
         """Serve stand-ins until cancelled."""
         async with EndlessTaskGroup() as tasks:
             caches = self._stand_ins, self._policies
-            for runnable in (*caches, self._checker):
+            for runnable in (*caches, self._checker, self._keeper):
                 tasks.create_task(runnable.run())
             for cache in (*caches, self._context.namespaces, self._context.pods):
                 await cache.synced.wait()
@@ -79,6 +83,7 @@ class StandInListener:
 
     def _on_change(self, stand_in: StandIn) -> None:
         self._any_changed.set()
+        self._keeper.on_stand_in(stand_in)
         if subscription := self._subscriptions.get(stand_in.uid):
             subscription.set()
 
@@ -116,8 +121,7 @@ class StandInListener:
         """Send a stand-in its ports and the reachability of its pod, for as long as it exists."""
         problem: str | None = None
         while (stand_in := self._stand_ins.get(uid)) and (route := stand_in.route):
-            check = PodCheck(stand_in.proxy, route.tested_ports[:MAX_TESTED_PORTS])
-            pod = CheckedPod(check, problem)
+            pod = CheckedPod(self._build_check(stand_in.proxy, route), problem)
             self._subscriptions[uid] = pod.changed
             try:
                 with self._checker.track(route.target, pod):
@@ -127,11 +131,17 @@ class StandInListener:
                     del self._subscriptions[uid]
             problem = pod.problem
 
+    def _build_check(self, proxy: str, route: StandInRoute) -> PodCheck:
+        # The delegate's readiness normally reaches the proxy through the agents of both clusters.
+        lacks_agent = route.is_target_lost or self._keeper.holds_lease(route.target)
+        return PodCheck(proxy, route.tested_ports[:MAX_TESTED_PORTS], must_be_ready=lacks_agent)
+
     async def _instruct_until_route_changes(
         self, connection: DuplexConnection, uid: str, route: StandInRoute, pod: CheckedPod
     ) -> None:
         is_due = False
         while (stand_in := self._stand_ins.get(uid)) and stand_in.route == route:
+            pod.check = self._build_check(stand_in.proxy, route)
             # Wait for the first result, so that a stand-in from another replica stays ready.
             if pod.problem is not None or is_due:
                 proxy = self._context.pods.get(stand_in.proxy)
@@ -172,17 +182,13 @@ class StandInListener:
         if self._context.replicas.has_ip(greeting.client):
             # A relay connects on behalf of a remote pod, and has applied the policies to that pod.
             return True
-        address, port, describe = greeting.client, greeting.port, self._policies.describe_pod
-        server = describe("", route.namespace, route.labels)
+        address, port = greeting.client, greeting.port
+        server = self._policies.describe_pod("", route.namespace, route.labels)
         names = [name for name, number in route.named_ports.items() if number == port]
 
         def is_permitted(pods: Collection[PodIdentity]) -> bool:
-            # If several pods report the address, any of them could be the client.
-            clients = [describe(address, each.namespace, each.labels) for each in pods]
-            return all(
-                self._policies.permits("Ingress", server, client, port, names)
-                for client in clients or [IngressClient(address)]
-            )
+            clients = [(each.namespace, each.labels) for each in pods]
+            return self._policies.permits_clients(server, address, clients, port, names)
 
         return await self._context.pods.check_client(address, is_permitted)
 

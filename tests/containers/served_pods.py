@@ -11,6 +11,7 @@ KEYS = Keys()
 SOURCE, TARGET = "kind-c1", "kind-c2"
 REMOTE = {KEYS.elect_annotation: "", KEYS.clustername_annotation: TARGET}
 PODS = "/api/v1/namespaces/default/pods"
+SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 STAND_IN_NAMESPACE = "mcs-system-stand-ins"
 STAND_INS = f"/api/v1/namespaces/{STAND_IN_NAMESPACE}/pods"
 ECHO_PORT, COUNT_PORT, CLOSED_PORT = 7000, 7001, 7002

@@ -20,6 +20,7 @@ from tests.containers.served_pods import (
     KEYS,
     PODS,
     REMOTE,
+    SLICES,
     SOURCE,
     STAND_IN_NAMESPACE,
     STAND_INS,
@@ -44,7 +45,6 @@ from tools.cluster.controlplane import KubectlFailed, Options
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "kube-router")]
 
 PAGE = "workloads/reach-remote-pods.md"
-SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 
 
 @pytest.fixture(scope="module")
@@ -376,35 +376,3 @@ async def test_a_pod_is_not_ready_while_a_relay_is_down(federation, cluster, tex
 
     await wait_until_ready(federation, "single")
     assert await fetch(federation, pod["status"]["podIP"]) == ["single"]
-
-
-@pytest.mark.soak
-async def test_services_keep_working_without_agents_until_kubernetes_distrusts_the_node(federation):
-    pods = await wait_until_ready(federation, "spread", 4)
-    [single] = await wait_until_ready(federation, "single")
-    names = {pod["metadata"]["name"] for pod in pods}
-    await wait_for(
-        federation,
-        "all pods",
-        lambda: fetch(federation, "spread", 60),
-        accept=lambda r: {*r} == names,
-    )
-
-    async with connect(single, ECHO_PORT) as connection:
-        federation.agents[SOURCE].kill()
-        try:
-            responses = await fetch(federation, "spread", 100)
-            assert (len(responses), set(responses)) == (100, names)
-
-            async def uses_only_the_local_pod():
-                responses = await fetch(federation, "spread", 40)
-                assert set(responses) <= names
-                return set(responses) == {"spread-local"}
-
-            await wait_for(federation, "unready pods", uses_only_the_local_pod, interval_s=3)
-            assert await echo(*connection)
-        finally:
-            await federation.agents[SOURCE].start()
-
-    after = await wait_until_ready(federation, "spread", 4)
-    assert [pod["status"]["podIP"] for pod in after] == [pod["status"]["podIP"] for pod in pods]

@@ -45,14 +45,21 @@ def test_the_documentation_lists_every_permission_of_the_agent(scope):
     ]
 
 
-def test_the_relay_may_only_read_and_the_documentation_lists_its_permissions():
+def test_the_relay_has_only_two_limited_writes_and_the_documentation_lists_its_permissions():
     _, _, after = read_page("security/rbac.md").partition("\n## Permissions of the relay\n")
     listed = [line for line in after.partition("\n#")[0].splitlines() if line.startswith("| ")]
 
     assert listed[1:] == [row(permission) for permission in RELAY_PERMISSIONS]
-    for permission in RELAY_PERMISSIONS:
-        assert READS.issuperset(permission.verbs)
-        assert "secrets" not in permission.resources
+    writes = {
+        (*each.resources, *sorted({*each.verbs} - READS)): each.limited_by
+        for each in RELAY_PERMISSIONS
+        if not READS.issuperset(each.verbs)
+    }
+    assert writes == {
+        ("pods/status", "patch"): "mcs-relay-pods",
+        ("leases", "patch"): "mcs-relay-leases",
+    }
+    assert not any("secrets" in each.resources for each in RELAY_PERMISSIONS)
 
 
 def test_the_manifests_grant_exactly_the_permissions_in_the_table():
@@ -73,7 +80,7 @@ def test_the_manifests_grant_exactly_the_permissions_in_the_table():
     assert "*" not in json.dumps(build_agent_rbac("mcs-system", KEYS, ALL_ROLES))
 
 
-def test_admission_policies_limit_the_cluster_wide_write_permissions_of_the_agent():
+def test_admission_policies_limit_the_cluster_wide_write_permissions_of_mcs():
     settings = DeploymentSettings(image="i", namespace="mcs-system", nats="n")
     manifests = yaml.safe_load_all(render_agent_manifests(settings, cluster="c1", relay=True))
     policies = {
@@ -81,7 +88,7 @@ def test_admission_policies_limit_the_cluster_wide_write_permissions_of_the_agen
         for each in manifests
         if each["kind"] == "ValidatingAdmissionPolicy"
     }
-    for permission in PERMISSIONS:
+    for permission in (*PERMISSIONS, *RELAY_PERMISSIONS):
         stores = not all(each.endswith("reviews") for each in permission.resources)
         limited = permission.scope in {
             PermissionScope.OPTED_IN,

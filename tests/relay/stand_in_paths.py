@@ -123,6 +123,9 @@ class StandInPath:
         self.target = RelayCluster(peers, "c2", TARGET)
         self.uid = ""
 
+    async def add_delegate(self, proxy=PROXY):
+        await self.target.add_pod("web", DELEGATE, build_delegate_labels(proxy))
+
     async def greet(self, data=b"", *, address=STAND_IN, **fields):
         """Connect to the source's relay like a stand-in."""
         connection = await self.source.network.add_host(address).connect(RELAY, STAND_IN_PORT)
@@ -162,7 +165,7 @@ async def run_path():
             stand_in = await path.source.api.create(PODS, manifest, namespace=NAMESPACE)
             path.uid = stand_in.metadata.uid
             await path.source.set_address("web", STAND_IN, NAMESPACE)
-            await path.target.add_pod("web", DELEGATE, build_delegate_labels())
+            await path.add_delegate()
             async with path.target.network.add_host(DELEGATE).listen(80, _shout):
                 yield path
         finally:

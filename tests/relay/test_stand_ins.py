@@ -49,6 +49,16 @@ async def test_a_stand_in_receives_its_ports_and_each_change_of_them():
         assert await read_instruction(connection, 0.1) == {"ports": [80, 82], "problem": ""}
 
 
+async def test_a_stand_in_needs_a_ready_delegate_only_while_its_target_is_lost():
+    async with run_path() as path:
+        connection = await path.greet()
+
+        await change_route(path, is_target_lost=True)
+        assert "not ready in cluster c2" in (await read_instruction(connection))["problem"]
+        await change_route(path)
+        assert (await read_instruction(connection))["problem"] == ""
+
+
 async def test_the_relay_waits_for_the_kubelet_to_report_the_address_of_a_stand_in():
     async with run_path() as path:
         await path.source.set_address("web", None, NAMESPACE)

@@ -374,7 +374,8 @@ class ProxyFeedbackController:
         target = view.latest.target if view.latest is not None else ""
         reachable = self._access.is_joined(target)
         unready = self._access.get_unready_condition(proxy, target)
-        if view.latest is not None and self._views.is_target_lost(view.latest):
+        is_lost = view.latest is not None and self._views.is_target_lost(view.latest)
+        if is_lost and not self._access.serves_in_lost_target(proxy, target):
             unready = build_target_lost_condition(target)
         for step in reconcile_proxy(view, self._keys):
             if isinstance(step, CollectWorkflowResults) and view.latest is not None:

@@ -61,6 +61,10 @@ class RemotePodAccess:
         """Return whether this cluster can reach the pods of `target` by their own addresses."""
         return is_target_network_joined(target, self._joined_networks)
 
+    def serves_in_lost_target(self, proxy: Pod, target: str) -> bool:
+        """Return whether a target is lost, but the relays confirm that this pod in it is ready."""
+        return self._stand_ins.serves_in_lost_target(proxy, target)
+
     def get_unready_condition(self, proxy: Pod, target: str) -> Condition | None:
         """Return a false `Ready` condition if a Service cannot reach a remote pod, else None."""
         if self.is_joined(target):

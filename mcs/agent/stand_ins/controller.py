@@ -110,6 +110,7 @@ class StandInController:
         self._queue = WorkQueue(self._reconcile, context.clock, name="stand-ins", workers=WORKERS)
         if self._image:
             context.pods.add_event_handler(self._on_pod)
+            context.cluster_status.subscribe(self._requeue_proxies)
         else:
             self.synced.set()
 
@@ -167,6 +168,12 @@ class StandInController:
         stand_in = self._get_serving(proxy)
         return not (stand_in and stand_in.is_ready) and not self._get_problem(proxy)
 
+    def serves_in_lost_target(self, proxy: Pod, target: str) -> bool:
+        """Return whether a target is lost, but the relays confirm that this pod in it is ready."""
+        stand_in = self._get_serving(proxy)
+        is_lost = target in self._context.cluster_status.lost
+        return is_lost and stand_in is not None and stand_in.is_ready
+
     def get_unready_condition(self, proxy: Pod, target: str) -> Condition | None:
         """Return a false `Ready` condition if a Service cannot reach a pod with a stand-in."""
         services = self._list_tested_services(proxy)
@@ -213,8 +220,11 @@ class StandInController:
         if last is None or self._has_relay.get(cluster) == last.relay:
             return
         self._has_relay[cluster] = last.relay
+        self._requeue_proxies(cluster)
+
+    def _requeue_proxies(self, target: str) -> None:
         for uid, proxy in self._context.pods.proxies.items():
-            if _get_target(proxy) == cluster:
+            if _get_target(proxy) == target:
                 self._queue.add(uid)
                 self._changed(uid)
 
@@ -233,6 +243,7 @@ class StandInController:
             services=(service.spec for service in self._services.list_selecting(proxy)),
             tested_services=(service.spec for service in self._list_tested_services(proxy)),
             extra_ports=parse_stand_in_choice(proxy, self._keys).ports,
+            is_target_lost=target in self._context.cluster_status.lost,
         )
         current = choose_serving_stand_in(each for each in existing if not each.is_terminating)
         for stand_in in existing:

@@ -7,7 +7,7 @@ seconds (kube-controller-manager, pkg/controller/podgc).
 
 A node is NotReady only while the log shows its target as lost or removed. The node for this cluster
 itself is never marked as lost. An agent that cannot reach NATS keeps the last known state, so an
-outage of NATS evicts no pod.
+outage of NATS evicts no pod. For a lost target whose pods still serve clients, see `lost_targets`.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.agent.virtual_nodes.kubelet import VirtualKubelet
+from mcs.agent.virtual_nodes.lost_targets import LostTargetEvictor
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import AlreadyExists, ClusterError, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.json_data import Json
@@ -36,8 +37,7 @@ from mcs.runtime.platforms import read_platform
 from mcs.runtime.timestamps import format_metav1_micro_time, format_metav1_time
 from mcs.runtime.workqueue import WorkQueue
 
-# The renewal interval of a node's Lease, as in the kubelet. The Lease lasts 40 seconds.
-RENEW_S: Final = 10.0
+RENEW_S: Final = virtual_nodes.LEASE_RENEWAL_S
 WORKERS: Final = 4
 # The retry delay after a conflicting change to a node.
 RETRY_S: Final = 1.0
@@ -79,6 +79,7 @@ class VirtualNodeController:
         self._endpoint_of = endpoint_of
         self._queue = WorkQueue(self._reconcile, clock, name="virtual nodes", workers=WORKERS)
         self._kubelet = VirtualKubelet(context)
+        self._evictor = LostTargetEvictor(context)
         # The monotonic time at which this process first handled each target's removal.
         self._removed_s: dict[str, float] = {}
         # The uids of the virtual nodes for which this process has written
@@ -127,6 +128,10 @@ class VirtualNodeController:
         node = event.pod.spec.node_name or ""
         if event.role is not PodRole.PROXY:
             return
+        # The readiness of its proxies decides whether the node of a lost target stays Ready.
+        for target in self._cluster_status.lost if self._has_relay else ():
+            if format_virtual_node_name(target) == node:
+                self._queue.add(target)
         # If the proxy's node is the virtual node of a removed target, reconcile that node in two
         # cases. First, the proxy was deleted, and it might have been the last proxy on the node.
         # Second, the proxy is bound to the node, but the node has already been deleted.
@@ -168,8 +173,14 @@ class VirtualNodeController:
         ):
             node = await self._cluster.patch(NODES, node.metadata.name, patch)
             _logger.debug("patched node %s", node.metadata.name)
-        await self._update_status(target, node, lost=lost)
-        return None
+        name = node.metadata.name
+        is_serving = lost and self._has_relay and self._evictor.has_serving_pods(name)
+        await self._update_status(target, node, lost=lost, is_serving=is_serving)
+        if not is_serving:
+            self._evictor.forget(name)
+            return None
+        await self._evictor.evict_overdue_pods(name)
+        return RENEW_S
 
     async def _get_platform(self) -> Platform:
         self._platform = self._platform or await read_platform(self._cluster)
@@ -208,7 +219,9 @@ class VirtualNodeController:
                 return await self._cluster.create(NODES, marked)
         return await self._cluster.create(NODES, manifest)
 
-    async def _update_status(self, target: str, node: Node, *, lost: bool) -> None:
+    async def _update_status(
+        self, target: str, node: Node, *, lost: bool, is_serving: bool = False
+    ) -> None:
         """Patch the status of a virtual node if it differs from the desired status."""
         at, name = format_metav1_time(self._clock.now()), node.metadata.name
         self._version = self._version or await self._cluster.version()
@@ -217,6 +230,7 @@ class VirtualNodeController:
             node,
             self._version,
             lost=lost,
+            is_serving=is_serving,
             endpoint=endpoint,
             declare=node.metadata.uid not in self._declared,
             largest_node=self._get_resize_limit(target, node),

@@ -26,6 +26,8 @@ from mcs.quantities import CPU, MEMORY, PODS, Resources, parse
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
 LEASE_SECONDS: Final = 40
+LEASE_RENEWAL_S: Final = 10.0
+"""The renewal interval of a node's Lease, as in the kubelet."""
 TAINT_MANIFEST: Final[Json] = {"key": VIRTUAL_NODE_TAINT, "value": PROVIDER, "effect": "NoSchedule"}
 VIRTUAL_NODE_LABELS: Final = {VIRTUAL_NODE_TAINT: PROVIDER}
 """The label by which admission policies recognize virtual nodes and their related objects."""
@@ -252,6 +254,7 @@ def build_node_status_patch(
     kubernetes_version: str,
     *,
     lost: bool = False,
+    is_serving: bool = False,
     endpoint: KubeletAddress | None = None,
     declare: bool = False,
     largest_node: Resources | None = None,
@@ -265,6 +268,7 @@ def build_node_status_patch(
         kubernetes_version: The Kubernetes version of this cluster, to report as the kubelet
             version. An empty version breaks tools, and `kubeadm upgrade` refuses older versions.
         lost: Whether the target is lost, which makes the node not ready.
+        is_serving: Whether the relays still reach a ready pod, which keeps a lost node ready.
         endpoint: The address of the node's kubelet API, if the agent serves it.
         declare: Whether to add missing `DECLARED_FEATURES`. API servers before 1.35 drop them.
         largest_node: The size of the target's largest node (see `compute_resize_allowance`).
@@ -289,7 +293,7 @@ def build_node_status_patch(
         changes |= _diff_endpoint(node, endpoint, platform)
         if declare and node.status.declared_features != DECLARED_FEATURES:
             changes["declaredFeatures"] = list(DECLARED_FEATURES)
-    if conditions := _diff_conditions(node, lost=lost, at=at):
+    if conditions := _diff_conditions(node, lost=lost, is_serving=is_serving, at=at):
         changes["conditions"] = conditions
     return {"status": changes} if changes else None
 
@@ -368,12 +372,15 @@ def build_lease_patch(*, holder: str, at: str) -> Json:
     return {"spec": {"holderIdentity": holder, "renewTime": at}}
 
 
-def _diff_conditions(node: Node, *, lost: bool, at: str) -> list[Json]:
+def _diff_conditions(node: Node, *, lost: bool, is_serving: bool, at: str) -> list[Json]:
     """Return the node conditions that must change: `Ready` and the three pressure conditions.
 
     `NetworkUnavailable` is left to the cloud, whose route controller would keep overwriting it.
     """
-    if lost:
+    if lost and is_serving:
+        message = "the cluster's agent sends no heartbeats, but its relay still serves ready pods"
+        ready = ("Ready", "True", CLUSTER_LOST_REASON, message)
+    elif lost:
         ready = ("Ready", "False", CLUSTER_LOST_REASON, "the cluster's agent sends no heartbeats")
     else:
         ready = ("Ready", "True", CLUSTER_READY_REASON, "the cluster's agent sends heartbeats")

@@ -1,7 +1,7 @@
 """Readiness of proxies, which must be false whenever the source cannot reach the delegate.
 
-A proxy is not ready while its target is lost, or while a Service selects it and the source cannot
-reach its delegate.
+A proxy is not ready while a Service selects it and the source cannot reach its delegate. While its
+target is lost, a proxy is ready only if the relays confirm that the delegate is ready.
 
 A Service sends traffic to the IP addresses of ready pods. Unless the pod networks are joined, the
 address of a remote pod is meaningless in the source, or belongs to a different pod. Traffic then

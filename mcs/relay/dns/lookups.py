@@ -154,7 +154,7 @@ class NameLookup(NamedTuple):
             for pod in self.delegates
             if pod.addresses
             and (not host or host == _get_host(pod, service))
-            and (service.publishes_unready or (pod.is_ready and pod.deadline_s is None))
+            and (service.publishes_unready or pod.is_serving)
             and selector <= pod.labels.items()
         ]
 

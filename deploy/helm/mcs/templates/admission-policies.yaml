@@ -5,6 +5,89 @@
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  name: mcs-relay-pods
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [pods/status]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-relay
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-relay'
+  variables: []
+  validations:
+  - expression: oldObject.spec.?nodeName.orValue('').startsWith('mcs-') && '{{ .Values.domain }}/delegate'
+      in oldObject.metadata.?finalizers.orValue([]) && dyn(oldObject.metadata).all(k, k in ['managedFields']
+      || k in dyn(object.metadata)) && dyn(object.metadata).all(k, k in ['managedFields'] || (k in dyn(oldObject.metadata)
+      && dyn(object.metadata)[k] == dyn(oldObject.metadata)[k])) && dyn(oldObject.status).all(k, k in
+      ['conditions', 'podIP', 'podIPs'] || k in dyn(object.status)) && dyn(object.status).all(k, k in
+      ['conditions', 'podIP', 'podIPs'] || (k in dyn(oldObject.status) && dyn(object.status)[k] == dyn(oldObject.status)[k]))
+      && (!has(object.status.podIP) || object.status.?podIPs == oldObject.status.?podIPs) && oldObject.status.?conditions.orValue([]).all(c,
+      c in object.status.?conditions.orValue([]) || (c.type == 'Ready' && oldObject.status.?conditions.orValue([]).exists(r,
+      r.type == 'Ready' && (r.status == 'True' || r.?reason.orValue('') == 'StandInNotReady')))) && object.status.?conditions.orValue([]).all(c,
+      c in oldObject.status.?conditions.orValue([]) || (c.type == 'Ready' && oldObject.status.?conditions.orValue([]).exists(r,
+      r.type == 'Ready' && (r.status == 'True' || r.?reason.orValue('') == 'StandInNotReady'))))
+    message: the relay of mcs may only remove the addresses of a proxy, make a proxy unready, and revert
+      that change of readiness
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-relay-pods
+spec:
+  policyName: mcs-relay-pods
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-relay-leases
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: kube-node-lease
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: [coordination.k8s.io]
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [leases]
+      scope: Namespaced
+  matchConditions:
+  - name: by-the-relay
+    expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-relay'
+  variables: []
+  validations:
+  - expression: oldObject.metadata.?labels[?'virtual-kubelet.io/provider'].orValue('') == 'mcs' && dyn(oldObject.metadata).all(k,
+      k in ['managedFields'] || k in dyn(object.metadata)) && dyn(object.metadata).all(k, k in ['managedFields']
+      || (k in dyn(oldObject.metadata) && dyn(object.metadata)[k] == dyn(oldObject.metadata)[k])) && dyn(oldObject.spec).all(k,
+      k in ['holderIdentity', 'renewTime'] || k in dyn(object.spec)) && dyn(object.spec).all(k, k in ['holderIdentity',
+      'renewTime'] || (k in dyn(oldObject.spec) && dyn(object.spec)[k] == dyn(oldObject.spec)[k]))
+    message: the relay of mcs may only renew the Leases of virtual nodes
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-relay-leases
+spec:
+  policyName: mcs-relay-leases
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
   name: mcs-stand-in-priority
 spec:
   failurePolicy: Fail

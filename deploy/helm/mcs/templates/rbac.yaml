@@ -24,6 +24,11 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumendpoints, ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies]
   verbs: [list, watch]
+{{- if has "source" .Values.agent.roles }}
+- apiGroups: ['']
+  resources: [pods/status]
+  verbs: [patch]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -55,6 +60,32 @@ kind: RoleBinding
 metadata:
   name: mcs-relay
   namespace: {{ .Release.Namespace | quote }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: mcs-relay
+subjects:
+- kind: ServiceAccount
+  name: mcs-relay
+  namespace: {{ .Release.Namespace | quote }}
+{{- end }}
+{{- if and (has "source" .Values.agent.roles) (or (.Values.relay).enabled .Values.agent.shareNamespace) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: mcs-relay
+  namespace: kube-node-lease
+rules:
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [list, watch, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: mcs-relay
+  namespace: kube-node-lease
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
