@@ -1,6 +1,6 @@
 """Generated Services look the same from a local pod and from a remote pod.
 
-The soak tests in test_service_clients add more Services, more clients and NetworkPolicies.
+The soak tests in test_service_clients and test_service_policies add more clients and policies.
 """
 
 import pytest

@@ -1,0 +1,156 @@
+"""Generated NetworkPolicies allow the same for remote pods as kube-router does for local pods.
+
+This module has its own clusters, because kube-router keeps kube-proxy from refusing the connections
+to a Service without endpoints. The other comparisons with a local pod need those refusals.
+"""
+
+import asyncio
+import json
+import random
+
+import pytest
+
+from tests.containers.service_parity import (
+    NAMESPACES,
+    PORT_LISTS,
+    PORTS,
+    build_backend,
+    build_object,
+    build_service,
+    generate_services,
+    probe,
+    run_clusters,
+    wait_until_ready,
+)
+from tools.polling import eventually
+
+pytestmark = [
+    pytest.mark.kubernetes,
+    pytest.mark.soak,
+    pytest.mark.needs("containerd", "coredns", "kube-router"),
+]
+
+DOMAIN = "default.svc.cluster.local"
+
+
+@pytest.fixture(scope="module")
+def federation():
+    with run_clusters(network_policies=True) as started:
+        yield started
+
+
+def generate_peer(generator):
+    pods = {
+        "matchLabels": generator.choice([{"app": "client"}, {"team": "data"}, {"role": "primary"}])
+    }
+    namespaces = {"matchLabels": {"kubernetes.io/metadata.name": generator.choice(NAMESPACES)}}
+    other = {"matchExpressions": [{"key": "team", "operator": "NotIn", "values": ["default"]}]}
+    return generator.choice(
+        [
+            {"podSelector": generator.choice([pods, other, {}])},
+            {"namespaceSelector": namespaces},
+            {"namespaceSelector": generator.choice([namespaces, {}]), "podSelector": pods},
+        ]
+    )
+
+
+def generate_policy(generator, name):
+    """Return a policy that treats `near-0` and `far` alike, so that either can stand for both."""
+    direction, side = generator.choice([("Ingress", "from")] * 2 + [("Egress", "to")])
+    ports = [[], [{"port": 7000}], [{"port": "b"}], [{"port": 6990, "endPort": 7000}]]
+    ports.append([{"port": 7001, "protocol": "UDP"}])
+    rules = [
+        {
+            side: [generate_peer(generator) for _ in range(generator.randrange(3))],
+            "ports": generator.choice(ports),
+        }
+        for _ in range(generator.randrange(3))
+    ]
+    if direction == "Ingress":
+        namespace, selector = "default", generator.choice([{"app": "backend"}, {"role": "primary"}])
+    else:
+        namespace, selector = generator.choice(NAMESPACES), {"app": "client"}
+        rules.append({"ports": [{"port": 53, "protocol": "UDP"}]})
+    spec = {"podSelector": {"matchLabels": selector}, "policyTypes": [direction]}
+    return build_policy(name, namespace, spec | {direction.lower(): rules})
+
+
+def build_policy(name, namespace, spec):
+    return build_object("NetworkPolicy", name, namespace, spec) | {
+        "apiVersion": "networking.k8s.io/v1"
+    }
+
+
+async def replace_policies(federation, policies, number):
+    """Apply policies, and wait until kube-router enforces a later policy for the pod `sentinel`."""
+    source, port = federation.planes["c1"], [*PORTS.values()][number % 2]
+    await source.kubectl(
+        "delete",
+        "networkpolicies",
+        "-A",
+        "--field-selector=metadata.name!=sentinel",
+        "-l",
+        "!app.kubernetes.io/part-of",
+    )
+    spec = {
+        "podSelector": {"matchLabels": {"app": "sentinel"}},
+        "ingress": [{"ports": [{"port": port}]}],
+    }
+    await source.apply([*policies, build_policy("sentinel", "default", spec)])
+    address = (await source.api.get("/api/v1/namespaces/default/pods/sentinel"))["status"]["podIP"]
+    script = "; ".join(f"nc -w 2 {address} {each} </dev/null" for each in PORTS.values())
+    await eventually(
+        lambda: source.kubectl("exec", "near-1", "--", "sh", "-c", f"{script}; true"),
+        accept=lambda output: output == f"sentinel:{port}",
+        interval_s=1,
+    )
+
+
+async def test_generated_policies_allow_the_same_as_kube_router_on_every_path(federation):
+    source, generator, outcomes = federation.planes["c1"], random.Random(1), []
+    services = [
+        build_service(f"to-{site}", {"site": site, "role": "primary"}, PORT_LISTS[2])
+        for site in ("near", "far")
+    ]
+    await source.apply([build_backend("sentinel", {"app": "sentinel"}), *services])
+    await source.apply(generate_services(0, count=0))
+    await wait_until_ready(source, "sentinel")
+    paths = [
+        (f"to-{site}.{DOMAIN}.", port) if is_virtual else (f"{pod}.set.{DOMAIN}.", target)
+        for site, pod in (("near", "near-0"), ("far", "far"))
+        for is_virtual in (True, False)
+        for port, target in ((80, 7000), (7001, 7001))
+    ]
+
+    async def list_differences(namespace):
+        local, remote = await asyncio.gather(
+            *(
+                probe(federation, each, "check_access", paths, namespace)
+                for each in ("local", "remote")
+            )
+        )
+        # Only kube-router decides about the first two paths of the local pod.
+        expected = local[:2] * 4
+        outcomes.extend(local[:2])
+        return (
+            {"expected": expected, "local": local, "remote": remote}
+            if not local == remote == expected
+            else {}
+        )
+
+    try:
+        for number in range(25):
+            policies = [
+                generate_policy(generator, f"p{n}") for n in range(generator.randrange(1, 4))
+            ]
+            await replace_policies(federation, policies, number)
+            for namespace in NAMESPACES:
+                await eventually(
+                    lambda namespace=namespace: list_differences(namespace),
+                    accept=lambda differences: not differences,
+                    what=f"equal access from {namespace} with {json.dumps(policies)}",
+                    interval_s=1,
+                )
+    finally:
+        await replace_policies(federation, [], 0)
+    assert 0.2 < sum(outcomes) / len(outcomes) < 0.8
