@@ -70,6 +70,11 @@ def generate_policy(generator, name):
         namespace, selector = "default", generator.choice([{"app": "backend"}, {"role": "primary"}])
     else:
         namespace, selector = generator.choice(NAMESPACES), {"app": "client"}
+        for rule in rules:
+            # Unlike the Kubernetes API, kube-router limits the named port of a rule without
+            # destinations to the pods in the policy's own namespace.
+            if rule["ports"] == [{"port": "b"}] and not rule["to"]:
+                rule["to"] = [{"namespaceSelector": {}}]
         rules.append({"ports": [{"port": 53, "protocol": "UDP"}]})
     spec = {"podSelector": {"matchLabels": selector}, "policyTypes": [direction]}
     return build_policy(name, namespace, spec | {direction.lower(): rules})
