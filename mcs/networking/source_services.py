@@ -14,7 +14,7 @@ from mcs.networking.open_services import API_SERVER, OpenService, ServiceName
 
 _CONTAINER_FIELDS: Final = ("initContainers", "containers")
 _DNS_NAME: Final = re.compile(r"[a-z0-9][a-z0-9.-]*")
-_VARIABLE: Final = re.compile(r"\b([A-Z][A-Z0-9_]{0,62})_SERVICE_(?:HOST|PORT)")
+_VARIABLE: Final = re.compile(r"\$[({]?([A-Z][A-Z0-9_]{0,62})_SERVICE_(?:HOST|PORT)")
 # The API server refuses a `dnsConfig` that exceeds these limits.
 _MAX_NAME_SERVERS: Final = 3
 _MAX_SEARCH_DOMAINS: Final = 32
@@ -47,7 +47,7 @@ class ServiceClient(NamedTuple):
 def list_mentioned_names(spec: Json) -> frozenset[str]:
     """Return the words in a pod's variables and commands, without a `.svc` and what follows it.
 
-    A variable such as `DB_SERVICE_HOST` counts as the name of its Service.
+    A reference such as `$(DB_SERVICE_HOST)` counts as the name of its Service.
     """
     fields = [
         container.get(field)
