@@ -26,7 +26,7 @@ from mcs.runtime.informers.cilium import CiliumInformer
 from mcs.runtime.informers.informer import Informer
 
 OWN_RESOLVER: Final = "the pod has its own dnsPolicy or uses hostNetwork"
-OLD_RELAY: Final = "the relay there has no DNS server yet. Upgrade the relay"
+OLD_RELAY: Final = "no pod of the relay there has a DNS server. Upgrade the relay"
 BLOCKED: Final = (
     "a network policy there may block the relay's DNS server. Allow egress to the UDP and TCP "
     f"ports {ALIAS_PORTS[0]} to {ALIAS_PORTS[-1]} of {RELAY_APP} with a NetworkPolicy"
@@ -62,8 +62,7 @@ class DnsAccessChecker:
         """Return why the delegate with this manifest cannot use the DNS server, or ""."""
         if not uses_cluster_dns(get_dict(manifest, "spec")):
             return OWN_RESOLVER
-        has_server = self._relays.objects.get(self._namespace, {}).values()
-        if has_server and not any(has_server):
+        if not any(self._relays.objects.get(self._namespace, {}).values()):
             return OLD_RELAY
         labels = cast(dict[str, str], get_dict(get_dict(manifest, "metadata"), "labels"))
         return "" if self._allows_egress(self._describe(namespace, labels)) else BLOCKED
