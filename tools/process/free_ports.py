@@ -13,8 +13,12 @@ import socket
 import tempfile
 from pathlib import Path
 
+from mcs.names import ALIAS_PORTS
+
 # Linux allocates ephemeral ports from 32,768 upwards, so this range stays below that.
 FIRST_PORT, _LAST_PORT = 18_000, 31_999
+# A relay that runs as a process shares its network with its cluster, and needs these ports.
+_RELAY_PORTS = ALIAS_PORTS[:2000]
 _ATTEMPTS = 500
 
 
@@ -49,6 +53,8 @@ def reserve_port() -> PortLease:
     rng = random.Random(os.urandom(8))
     for _ in range(_ATTEMPTS):
         port = rng.randint(FIRST_PORT, _LAST_PORT)
+        if port in _RELAY_PORTS:
+            continue
         descriptor = os.open(folder / str(port), os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
         if _try_lock(descriptor) and _can_bind(port):
             return PortLease(port, descriptor)
