@@ -7,7 +7,7 @@ Each package imports only the packages in the rows above it:
     stand_in                     the program of stand-in pods, which imports nothing of mcs
     events                       events of the log, their encoding and subjects         pure
     kubernetes                   parsing and building of Kubernetes objects             pure
-    networking                   rules for aliases, stand-ins and NetworkPolicies       pure
+    networking                   aliases, DNS zones, stand-ins and NetworkPolicies      pure
     admission                    the webhook's reviews, and the admission policies      pure
     projections                  the state, folded from events                          pure
     decisions                    the decisions of the scheduler                         pure

@@ -17,7 +17,6 @@ CounterName = Literal[
     "events_dropped",
     "objects_skipped",
     "gateway_bytes",
-    "dns_queries",
     "service_connections_refused",
     "tunnel_sent_bytes",
     "tunnel_received_bytes",
@@ -26,6 +25,7 @@ CounterName = Literal[
     "tunnel_refusals",
     "tunnel_limit_refusals",
     "tunnel_lost_connections",
+    "dns_queries",
 ]
 
 COUNTERS: Final[Counter[tuple[CounterName, str]]] = Counter()

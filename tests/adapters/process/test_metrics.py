@@ -132,6 +132,7 @@ def test_every_controller_counter_is_exported():
         "mcs_tunnel_refusals_total": 13,
         "mcs_tunnel_limit_refusals_total": 14,
         "mcs_tunnel_lost_connections_total": 15,
+        "mcs_dns_queries_total": 16,
     }
 
 

@@ -37,7 +37,7 @@ def list_owners(cluster):
 @contextlib.asynccontextmanager
 async def run_two_pods():
     """Run the pods `a` and `b` in a target where writes need the agent's RoleBinding."""
-    async with Clusters().running() as pair:
+    async with Clusters(has_dns=False).running() as pair:
         await pair.agent.enter_async_context(running(access(pair.target)))
         await pair.source.put(SECRET, "password", data={"a": "Yg=="})
         await pair.source.put(CONFIG, "settings", data={"a": "b"})
