@@ -28,11 +28,10 @@ from mcs.relay.service_requests import (
 from mcs.relay.service_states import ServiceStatePoller
 from mcs.tunnel.limits import PeerBudget
 from mcs.tunnel.splice import splice
+from mcs.tunnel.tunnels import UNKNOWN_TOPIC
 
 ROUTE_TIMEOUT_S: Final = 10.0
 _MAX_ROUTE_BYTES: Final = 1024
-# A relay refuses an unknown topic with these words.
-_UNKNOWN_TOPIC: Final = "does not offer this kind of connection"
 
 
 class SourceConnector:
@@ -97,7 +96,7 @@ class SourceConnector:
             tunnel = await self._open(client, ROUTE_TOPIC, request)
         except Refused as error:
             # During an upgrade of the source, only some replicas of its relay know the topic.
-            if _UNKNOWN_TOPIC in str(error):
+            if UNKNOWN_TOPIC in str(error):
                 return None
             raise
         try:

@@ -35,6 +35,9 @@ class NetworkPolicyAuthorizer:
         clock: The clock for back-off.
         namespaces: The namespaces of the source. The caller runs this informer.
         mcs_namespace: The namespace of mcs.
+
+    Attributes:
+        cilium: The cache of Cilium's policies, which also detects whether the cluster uses Cilium.
     """
 
     def __init__(
@@ -51,13 +54,13 @@ class NetworkPolicyAuthorizer:
             clock,
             keep=lambda policy: policy.spec,
         )
-        self._cilium = CiliumInformer(cluster, clock, namespaces, mcs_namespace)
+        self.cilium = CiliumInformer(cluster, clock, namespaces, mcs_namespace)
         self.synced = asyncio.Event()
 
     async def run(self) -> None:
         """Watch the NetworkPolicies until cancelled."""
         async with asyncio.TaskGroup() as tasks:
-            for cache in self._policies, self._cilium:
+            for cache in self._policies, self.cilium:
                 tasks.create_task(cache.run())
                 await cache.synced.wait()
             self.synced.set()
@@ -94,8 +97,8 @@ class NetworkPolicyAuthorizer:
         names: Collection[str],
     ) -> bool:
         """Return whether the `Ingress` or `Egress` policies of a pod allow a TCP connection."""
-        if self._cilium.is_active:
-            own = self._cilium.list_policies(pod.namespace)
+        if self.cilium.is_active:
+            own = self.cilium.list_policies(pod.namespace)
             if is_allowed_by_cilium(own, direction, pod, peer, (port, *names)):
                 return True
             # Cilium selects pods only by their labels.

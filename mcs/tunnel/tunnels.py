@@ -45,6 +45,8 @@ DISCOVERY_INTERVAL_S: Final = 10.0
 KNOWN_REPLICA_DELAY_S: Final = 0.5
 # A probe is a connection with this topic, which the peer refuses without calling a handler.
 _PROBE_TOPIC: Final = ""
+UNKNOWN_TOPIC: Final = "does not offer this kind of connection"
+"""Part of the refusal of an unknown topic. Relays of all versions must use the same words."""
 
 ConnectionHandler = Callable[[str, bytes], Awaitable[DuplexConnection]]
 """A function that authorizes and dials a connection, given the peer cluster and its request."""
@@ -394,8 +396,8 @@ class Tunnels:
         elif topic not in self._handlers:
             COUNTERS["tunnel_refusals", budget.cluster] += 1
             reason = (
-                f"the {self._service} of cluster {self._cluster} does not offer this kind of "
-                "connection: check that it has started, and that its version is recent enough"
+                f"the {self._service} of cluster {self._cluster} {UNKNOWN_TOPIC}: "
+                "check that it has started, and that its version is recent enough"
             )
             session.reject(opening, RecordKind.REFUSE, reason)
         elif reason := self._check_limit(session, opening.tenant):

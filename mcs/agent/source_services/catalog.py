@@ -15,7 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from mcs.agent.context import AgentContext
-from mcs.kubernetes.kinds import NETWORK_POLICIES, NetworkPolicy, Object, Pod, Service
+from mcs.kubernetes.kinds import Object, Pod, Service
 from mcs.kubernetes.objects.shared_services import HEADLESS
 from mcs.kubernetes.pods.pod_groups import parse_pod_group_leniently
 from mcs.networking.network_policies import Labels
@@ -30,9 +30,8 @@ from mcs.networking.open_services import (
 from mcs.networking.source_policies import LabeledPod, SourcePolicies, select_policies_of_pods
 from mcs.projections.ledger import Ledger
 from mcs.runtime.endless_tasks import EndlessTaskGroup
-from mcs.runtime.informers.cilium import CiliumInformer
-from mcs.runtime.informers.informer import Informer
 from mcs.runtime.informers.open_services import OpenServiceInformer
+from mcs.runtime.network_policies import NetworkPolicyAuthorizer
 
 CATALOG_TOPIC: Final = "open-services"
 MAX_CATALOG_SIZE: Final = 5_000
@@ -95,28 +94,20 @@ class CatalogResponder:
         self._ledger = ledger
         self._ready = ready
         self._services = OpenServiceInformer(context.cluster, context.clock, context.namespaces)
-        self._policies: Informer[NetworkPolicy, dict[str, Any]] = Informer(
-            context.cluster, NETWORK_POLICIES, context.clock, keep=lambda policy: policy.spec
-        )
-        self._cilium = CiliumInformer(
+        self._policies = NetworkPolicyAuthorizer(
             context.cluster, context.clock, context.namespaces, context.settings.lease.namespace
         )
 
     async def run(self) -> None:
         """Watch the Services and respond to requests until cancelled."""
         async with EndlessTaskGroup() as tasks:
-            for cache in self._services, self._policies, self._cilium:
+            for cache in self._services, self._policies:
                 tasks.create_task(cache.run())
             tasks.create_task(self._context.sealed.answer(CATALOG_TOPIC, self._handle_request))
 
     async def _handle_request(self, target: str, payload: bytes) -> bytes:
         request = msgspec.msgpack.decode(payload, type=CatalogRequest)
-        for event in (
-            self._ready,
-            *self._services.synced,
-            self._policies.synced,
-            self._cilium.synced,
-        ):
+        for event in (self._ready, *self._services.synced, self._policies.synced):
             await event.wait()
         placements = [self._ledger.placements[id] for id in self._ledger.living.get(target, ())]
         proxies = self._context.pods.proxies
@@ -161,7 +152,7 @@ class CatalogResponder:
         specs: dict[str, list[dict[str, Any]]] = {}
         namespace_labels: dict[str, dict[str, str]] = {}
         for name in sorted(labels):
-            candidates = self._policies.objects.get(name, {}).values()
+            candidates = self._policies.get_policies(name)
             if selected := select_policies_of_pods(candidates, labels[name]):
                 specs[name] = selected
             if namespace := self._context.namespaces.get(name):
@@ -169,7 +160,9 @@ class CatalogResponder:
         if not specs:
             return SourcePolicies()
         return SourcePolicies(
-            specs=specs, namespace_labels=namespace_labels, uses_cilium=self._cilium.is_active
+            specs=specs,
+            namespace_labels=namespace_labels,
+            uses_cilium=self._policies.cilium.is_active,
         )
 
     def _list_services(

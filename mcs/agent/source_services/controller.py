@@ -323,7 +323,7 @@ class SourceServiceController:
         """Make the aliases match a plan, and return why the API server has refused any of them."""
         aliases = self._aliases
         # Only its alias leads a new agent to a zone, so the zone must be deleted first.
-        if DNS_SERVICE not in plan.wanted.values():
+        if not plan.has_dns_server:
             await self._zones.delete(source)
         needed = plan.kept.keys() | plan.wanted.keys()
         unused = [alias for name, alias in aliases.aliases[source].items() if name not in needed]
@@ -339,7 +339,7 @@ class SourceServiceController:
     ) -> str:
         """Store the zone if delegates use it, and return why the DNS server is unusable, or ""."""
         state = self._sources[source]
-        if DNS_SERVICE not in plan.wanted.values():
+        if not plan.has_dns_server:
             state.unresolved = set()
             return ""
         if problem := refused.get(DNS_SERVER) or await self._zones.write(source, state):

@@ -6,12 +6,11 @@ keeps the target's DNS server, and gets host aliases.
 
 from __future__ import annotations
 
-from typing import Any, Final, cast
+from typing import Final, cast
 
 from mcs.agent.context import AgentContext
 from mcs.deployment.workloads import build_app_labels
 from mcs.kubernetes.json_data import Json, get_dict
-from mcs.kubernetes.kinds import NETWORK_POLICIES, NetworkPolicy
 from mcs.names import ALIAS_PORTS, RELAY_APP
 from mcs.networking.alias_services import DNS_SERVER_LABELS
 from mcs.networking.cilium_policies import may_restrict_egress
@@ -22,8 +21,8 @@ from mcs.networking.network_policies import (
 )
 from mcs.networking.network_view import NETWORK_PODS
 from mcs.networking.source_services import uses_cluster_dns
-from mcs.runtime.informers.cilium import CiliumInformer
 from mcs.runtime.informers.informer import Informer
+from mcs.runtime.network_policies import NetworkPolicyAuthorizer
 
 OWN_RESOLVER: Final = "the pod has its own dnsPolicy or uses hostNetwork"
 OLD_RELAY: Final = "no pod of the relay there has a DNS server. Upgrade the relay"
@@ -42,7 +41,6 @@ class DnsAccessChecker:
 
     def __init__(self, context: AgentContext) -> None:
         cluster, clock = context.cluster, context.clock
-        self._namespaces = context.namespaces
         self._namespace = context.settings.lease.namespace
         self._relays = Informer(
             cluster,
@@ -52,11 +50,10 @@ class DnsAccessChecker:
             namespace=self._namespace,
             labels=f"app.kubernetes.io/name={RELAY_APP}",
         )
-        self._policies: Informer[NetworkPolicy, dict[str, Any]] = Informer(
-            cluster, NETWORK_POLICIES, clock, keep=lambda policy: policy.spec
+        self._policies = NetworkPolicyAuthorizer(
+            cluster, clock, context.namespaces, self._namespace
         )
-        self._cilium = CiliumInformer(cluster, clock, context.namespaces, self._namespace)
-        self.caches = self._relays, self._policies, self._cilium
+        self.caches = self._relays, self._policies
 
     def find_obstacle(self, namespace: str, manifest: Json) -> str:
         """Return why the delegate with this manifest cannot use the DNS server, or ""."""
@@ -65,15 +62,19 @@ class DnsAccessChecker:
         if not any(self._relays.objects.get(self._namespace, {}).values()):
             return OLD_RELAY
         labels = cast(dict[str, str], get_dict(get_dict(manifest, "metadata"), "labels"))
-        return "" if self._allows_egress(self._describe(namespace, labels)) else BLOCKED
+        return (
+            ""
+            if self._allows_egress(self._policies.describe_pod("", namespace, labels))
+            else BLOCKED
+        )
 
     def _allows_egress(self, pod: IngressClient) -> bool:
-        specs = self._policies.objects.get(pod.namespace, {}).values()
+        specs = self._policies.get_policies(pod.namespace)
         policies = select_isolating_policies(specs, pod.labels, "Egress")
-        relay = self._describe(self._namespace, build_app_labels(RELAY_APP))
-        if self._cilium.is_active:
+        relay = self._policies.describe_pod("", self._namespace, build_app_labels(RELAY_APP))
+        if self._policies.cilium.is_active:
             relay = relay._replace(matches_ip_blocks=False)
-            if may_restrict_egress(self._cilium.list_policies(pod.namespace), pod):
+            if may_restrict_egress(self._policies.cilium.list_policies(pod.namespace), pod):
                 # A rule for `toFQDNs` works only if Cilium sees the pod's own DNS queries.
                 return False
         return all(
@@ -81,8 +82,3 @@ class DnsAccessChecker:
             for port in (ALIAS_PORTS[0], ALIAS_PORTS[-1])
             for protocol in ("UDP", "TCP")
         )
-
-    def _describe(self, namespace: str, labels: dict[str, str]) -> IngressClient:
-        cached = self._namespaces.get(namespace)
-        namespace_labels = (cached.metadata.labels if cached else None) or {}
-        return IngressClient("", namespace, namespace_labels, labels)

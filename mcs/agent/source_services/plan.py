@@ -73,6 +73,11 @@ class AliasPlan:
         self.wanted[name] = service
         return ""
 
+    @property
+    def has_dns_server(self) -> bool:
+        """Whether the plan includes the alias of the relay's DNS server."""
+        return make_alias_name(self._source, DNS_SERVER) in self.wanted
+
     def add_dns_server(self) -> None:
         """Add the alias of the relay's DNS server, which does not count toward the limits."""
         self.wanted[make_alias_name(self._source, DNS_SERVER)] = DNS_SERVICE
