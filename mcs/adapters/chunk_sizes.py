@@ -20,7 +20,7 @@ _FAST_CHUNK_S: Final = 0.04
 
 
 class ChunkPool:
-    """The memory that the fast connections of a network share for their additional bytes."""
+    """A shared memory budget, from which fast connections borrow to read larger chunks."""
 
     def __init__(self) -> None:
         self.free_bytes = POOL_BYTES

@@ -82,10 +82,13 @@ class AliasListeners:
         return dict.fromkeys(alias.source for alias in aliases if alias.original != DNS_SERVER)
 
     def _list_open_ports(self) -> Collection[tuple[int, str]]:
-        """Return each port to listen on, with the source whose DNS server it is, or with ""."""
+        """Return the ports to listen on, as pairs of a port and a cluster name.
+
+        For a DNS port, the name is the source whose zone the port serves. Otherwise, it is empty.
+        """
         ports: dict[tuple[int, str], None] = {}
         for alias in self._aliases.objects.get(self._context.settings.namespace, {}).values():
-            # Without a state, the source decides about each connection, and logs its refusals.
+            # If the backends are unknown, keep the port open and let the source refuse clients.
             state = (self._states.get(alias.source) or {}).get(alias.original)
             for port, relay_port in alias.relay_ports.items():
                 if state is None or port in state.ports:

@@ -32,10 +32,10 @@ from mcs.relay.fixed_answer import FixedAnswer, read_answer
 from mcs.runtime.informers.open_services import OpenServiceInformer
 
 STATES_TOPIC: Final = "service-states"
-"""The topic of a request that holds a known version. The answer is empty if that is current."""
+"""The topic for polling. The answer is empty if the version in the request is still current."""
 # kube-proxy also applies a change of endpoints within a second.
 POLL_S: Final = 1.0
-# A relay of an earlier version refuses each request, and an alert reports frequent refusals.
+# An older relay refuses every request. Poll it rarely, because frequent refusals fire an alert.
 REFUSED_POLL_S: Final = 60.0
 REQUEST_TIMEOUT_S: Final = 10.0
 MAX_ANSWER_BYTES: Final = 8 * 1024 * 1024
@@ -149,7 +149,7 @@ class ServiceStatePoller:
                         self._states[source] = {each.key: each for each in decoded.states}
                         self._on_change()
                 except (Refused, msgspec.DecodeError, UnicodeError):
-                    # The source may still accept connections, which an old state must not block.
+                    # An outdated state could keep a port closed although its Service has backends.
                     self._forget(source)
                     delay_s, version = POLL_S if version else REFUSED_POLL_S, b""
                 except (Unavailable, TimeoutError):

@@ -91,7 +91,12 @@ class SourceConnector:
     async def _request_route(
         self, connection: DuplexConnection, client: PodIdentity, request: ServiceConnectRequest
     ) -> DuplexConnection | PodPortRequest | None:
-        """Return a tunnel to the backend, a backend in this target, or None for an old source."""
+        """Let the source choose a backend.
+
+        Returns:
+            A connection to the backend, or the pod and port of a backend that runs in this target.
+            None if the source's relay is too old for this request.
+        """
         try:
             tunnel = await self._open(client, ROUTE_TOPIC, request)
         except Refused as error:

@@ -121,7 +121,7 @@ class CatalogResponder:
             for uid, pod in placed.items()
         }
         policies = self._select_policies(pods.values()) if request.for_dns else SourcePolicies()
-        # The target finds the other pods that run there by itself, and uses their real addresses.
+        # A pod that no policy restricts needs no alias, because the target knows its real address.
         direct = placed.keys() - policies.find_restricted(pods)
         services = self._list_services(target, placed, direct)
         if not request.for_dns:

@@ -276,7 +276,7 @@ class SourceServiceController:
         return max(settling_s, DEBOUNCE_S) if settling_s else self._get_poll_interval_s(state)
 
     def _update_usage(self, source: str, state: SourceState) -> None:
-        """Record whether the source's delegates need the DNS server, and where they need names."""
+        """Record whether delegates use the DNS server, and which namespaces need name Services."""
         keys, now_s = self._context.keys, self._clock.monotonic()
         clients = {
             (pod.metadata.namespace, uses_relay_dns(pod, source, keys))
@@ -322,14 +322,14 @@ class SourceServiceController:
     async def _write_aliases(self, source: str, plan: AliasPlan) -> dict[ServiceName, str]:
         """Make the aliases match a plan, and return why the API server has refused any of them."""
         aliases = self._aliases
-        # Only its alias leads a new agent to a zone, so the zone must be deleted first.
+        # Delete the zone before the DNS alias. A new agent finds leftovers only through aliases.
         if not plan.has_dns_server:
             await self._zones.delete(source)
         needed = plan.kept.keys() | plan.wanted.keys()
         unused = [alias for name, alias in aliases.aliases[source].items() if name not in needed]
         await map_concurrently(aliases.delete, unused)
         services = [item for item in plan.wanted.values() if not aliases.is_current(source, item)]
-        # If a quota runs out, every pod needs the DNS server more than any single Service.
+        # Create the DNS alias first, so that the other aliases cannot use up a quota before it.
         services.sort(key=lambda item: item != DNS_SERVICE)
         problems = await map_concurrently(lambda item: aliases.write(source, item), services)
         return {item.key: text for item, text in zip(services, problems, strict=True) if text}
@@ -337,7 +337,11 @@ class SourceServiceController:
     async def _write_zone(
         self, source: str, plan: AliasPlan, refused: Mapping[ServiceName, str]
     ) -> str:
-        """Store the zone if delegates use it, and return why the DNS server is unusable, or ""."""
+        """Store the source's DNS zone if any delegate uses the relay's DNS server.
+
+        Returns:
+            The error if the API server has refused the zone or the DNS alias, and otherwise "".
+        """
         state = self._sources[source]
         if not plan.has_dns_server:
             state.unresolved = set()

@@ -121,7 +121,7 @@ class ZoneWriter:
         }
 
     def _has_other_service(self, source: str, dotted_name: str) -> bool:
-        """Return whether this cluster has a Service of this name that is not for the source."""
+        """Return whether a Service has this name, but does not stand for the source's Service."""
         name, _, namespace = dotted_name.partition(".")
         service, keys = self._services.get(namespace, {}).get(name), self._context.keys
         return service is not None and source not in (

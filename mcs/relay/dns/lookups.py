@@ -83,7 +83,7 @@ class NameLookup(NamedTuple):
         return service.needs_identity or self.copy is not None
 
     def resolve(self, client: PodIdentity | None) -> LookupResult:
-        """Return what the name means for a delegate of the source, or for an unknown client."""
+        """Resolve the name for `client`, which is None if the client is unidentified."""
         key, zone = self.name._replace(host=""), self.zone_index.zone
         service = self.zone_index.services.get(key)
         if service is None:
@@ -124,12 +124,12 @@ class NameLookup(NamedTuple):
                 found.append(NamedAddress(entry.key, address, entry.srv_ports))
             is_incomplete |= entry.is_ready
         if not found and service.is_copied and service.selector is None:
-            # The agent of an earlier version lists neither the selector nor the pods in the target.
+            # An older source sends no selector, so only the Service's copy can resolve these pods.
             return Forwarded.NAME if self.copy is not None else []
         if found or self.name.host:
             return found
-        # The pods that are ready have no aliases yet, for example because the agents are down. The
-        # alias of the Service itself leads to any of those pods.
+        # A ready pod may still lack its own alias Service, for example while the agents are down.
+        # Answer with the alias of the whole Service, which forwards to any ready pod.
         state = self.states.get(service.key) if self.states is not None else None
         has_backend = bool(state.ports) if state else is_incomplete or service.selector is None
         address = self.zone_index.zone.addresses.get(str(service.key))
@@ -140,7 +140,7 @@ class NameLookup(NamedTuple):
 
     def _is_ready(self, entry: OpenService) -> bool:
         if self.states is None:
-            # A source whose relay reports no states cannot connect to a generated name either.
+            # The source may run an older relay, which finds a pod only by its declared host name.
             return entry.is_ready and not entry.has_generated_host
         return entry.key in self.states and self.states[entry.key].is_ready
 
@@ -171,7 +171,7 @@ class NameLookup(NamedTuple):
             LabeledPod(server.namespace, server.labels),
         )
         if _is_peer(client, service) or not service.tcp_ports:
-            # These pods use ports that the Service does not declare, and that no alias carries.
+            # An alias carries only declared ports, but these clients also use undeclared ports.
             return policies.may_allow_any_port(*pair)
         return policies.allows_every_port(*pair)
 

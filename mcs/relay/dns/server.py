@@ -135,7 +135,7 @@ class DnsServer:
             return None
         name, index = query.question[0].name, self._get_index(source)
         if index is None:
-            # Any name of a Service could belong to the source, so the target must not resolve it.
+            # Without the zone, forwarding this name could return the target's Service by mistake.
             if b"svc" in name.canonicalize().labels:
                 raise Unavailable("the agent has not stored the zone. Check the agent's log")
             return None
@@ -190,7 +190,7 @@ class DnsServer:
         """Add a CNAME record and the records of its destination, as stub resolvers expect."""
         canonical, rdtype = dns.name.from_text(external_name), response.question[0].rdtype
         add_canonical_name(response, owner, canonical)
-        # A name under a cluster domain is missing in the source, but may exist in the target.
+        # Do not follow the name of a Service, because that could return the target's Service.
         if rdtype == dns.rdatatype.CNAME or parse_service_question(canonical, index.zone.domains):
             return
         query = dns.message.make_query(canonical, rdtype, payload=MAX_UDP_BYTES).to_wire()

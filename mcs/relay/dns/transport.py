@@ -15,7 +15,7 @@ from mcs.ports import DuplexConnection
 from mcs.relay.context import RelayContext
 from mcs.runtime.counters import COUNTERS
 
-# Two attempts end before the five seconds after which a pod's resolver gives up.
+# A pod's resolver waits five seconds for a response, so all attempts must fit into that time.
 UPSTREAM_TIMEOUT_S: Final = 2.0
 UPSTREAM_ATTEMPTS: Final = 2
 IDLE_TIMEOUT_S: Final = 10.0
@@ -88,7 +88,7 @@ class DnsTransport:
             await connection.close()
 
     async def _limit(self, address: str, work: Callable[[], Awaitable[bytes]]) -> bytes:
-        """Do the work for a client, unless that client or all clients have too much pending."""
+        """Run `work`, or drop the request if it would exceed a limit on pending requests."""
         if self._pending[address] >= MAX_PENDING_PER_CLIENT or self._pending_count >= MAX_PENDING:
             COUNTERS["dns_queries", "dropped"] += 1
             return b""

@@ -57,7 +57,7 @@ class OpenServiceInformer:
             tasks.create_task(self._slices.run())
 
     def get_version(self) -> Hashable:
-        """Return a value that changes with any Service, EndpointSlice or Namespace."""
+        """Return a cache key that changes whenever the open Services or their endpoints change."""
         namespaces = map(self._namespaces.get, self._services.objects)
         return self._change_count, *(each and each.metadata.resource_version for each in namespaces)
 
