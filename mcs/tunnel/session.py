@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from collections import OrderedDict, deque
 from collections.abc import Awaitable, Callable
@@ -55,7 +54,7 @@ class TunnelSession:
         budget: The limits of the peer cluster.
         clock: The source of time.
         peer_address: The address of the peer process.
-        publish: Sends a NATS message to the peer process.
+        publish: Sends a NATS message to the peer process, or drops it during an outage.
         on_open: Called with each `OPEN` record, and must call `admit` or `reject`. It is None at
             the end that opens the connections.
         is_peer_replaced: Returns whether another process now acts for the peer cluster. It is None
@@ -185,7 +184,7 @@ class TunnelSession:
                 if (message := self._link.build_frame(self._collect)) is None:
                     await self._wake.wait()
                     continue
-                await self._send(message)
+                await self._publish(message)
                 is_busy = self._has_sender_changed and len(self._connections) >= _BUSY_CONNECTIONS
                 if is_busy and len(message) < _SMALL_FRAME_BYTES:
                     await self._clock.sleep(BATCH_S)
@@ -196,12 +195,7 @@ class TunnelSession:
             for watcher in watchers:
                 watcher.cancel()
             self.end("the tunnel has stopped")
-            await self._send(self._link.end())
-
-    async def _send(self, message: bytes) -> None:
-        # A message that cannot be sent is like a lost message, whose records the link repeats.
-        with contextlib.suppress(Unavailable):
-            await self._publish(message)
+            await self._publish(self._link.end())
 
     async def _watch(self) -> None:
         """Trigger the heartbeats, and end the session when it is silent or unused."""

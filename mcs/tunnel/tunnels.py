@@ -28,6 +28,7 @@ from mcs.tunnel.handshake import AgreedSession, Handshaker, KeyFinder, build_ste
 from mcs.tunnel.limits import PeerBudget, TrafficMeter, TunnelLimits
 from mcs.tunnel.link import ReliableLink
 from mcs.tunnel.messages import HEADER, MAX_REQUEST_BYTES, Record, RecordKind
+from mcs.tunnel.outages import FramePublisher
 from mcs.tunnel.session import HEARTBEAT_S, SILENT_AFTER_S, TunnelSession
 from mcs.tunnel.splice import splice
 
@@ -91,6 +92,7 @@ class Tunnels:
         self._cluster = cluster
         self._service = service
         self._bus = bus
+        self._publisher = FramePublisher(bus, clock)
         self._clock = clock
         self._limits = limits
         self._find_key = find_key
@@ -129,8 +131,9 @@ class Tunnels:
             cluster: The peer cluster.
             topic: The topic of the handler.
             request: The request for the handler.
-            retry: Whether to wait for a peer that is starting, and to try another replica if the
-                first one stops responding. The handlers of both replicas might then be called.
+            retry: Whether to wait for a peer or a NATS server that is starting, and to try another
+                replica if the first one stops responding. The handlers of both replicas might then
+                be called.
             tenant: The user of the connection, such as "namespace ml". Tenants share the limits
                 fairly, and their connections are spread over the peer's replicas.
 
@@ -146,7 +149,13 @@ class Tunnels:
             )
         started_s = self._clock.monotonic()
         while True:
-            session = await self._find_session(cluster, retry=retry)
+            try:
+                session = await self._find_session(cluster, retry=retry)
+            except NoAnswer:
+                waited_s = self._clock.monotonic() - started_s
+                if retry and self._publisher.may_be_restarting and waited_s < OPEN_TIMEOUT_S:
+                    continue
+                raise
             if tenant and session.connection_count:
                 session = self._choose_replica(cluster) or session
             if topic != _PROBE_TOPIC and (reason := self._check_limit(session, tenant)):
@@ -352,7 +361,7 @@ class Tunnels:
             budget,
             self._clock,
             peer_address=agreed.peer.address,
-            publish=functools.partial(self._bus.publish, subject),
+            publish=functools.partial(self._publisher.publish, subject),
             on_open=None if is_outgoing else self._accept,
             is_peer_replaced=self._find_key
             and functools.partial(_has_key_changed, self._find_key, cluster, agreed.peer_key),

@@ -184,6 +184,35 @@ async def test_a_connection_survives_a_cut_of_a_minute_and_is_reset_later(side, 
         assert [isinstance(each, Unavailable) for each in results] == [not survives] * 2
 
 
+@pytest.mark.parametrize("peer_delay_s", [0, 5])
+async def test_new_connections_wait_for_a_restart_of_nats(peer_delay_s):
+    async with Peers() as peers:
+        a, b = peers.start("a"), peers.start("b")
+        accept_connections(b)
+        for _ in range(2):
+            await a.probe("b")
+            for tunnels, outage_s in (a, 14), (b, 14 + peer_delay_s):
+                peers.buses[tunnels].cut()
+                asyncio.get_running_loop().call_later(outage_s, peers.buses[tunnels].mend)
+            openings = []
+            for _ in range(30):
+                openings.append(asyncio.create_task(a.open("b", "test", b"")))
+                await asyncio.sleep(1)
+
+            assert all(each.is_established for each in await asyncio.gather(*openings))
+
+
+async def test_new_connections_fail_within_seconds_during_a_long_outage_of_nats():
+    async with Peers() as peers:
+        a, _ = peers.start("a"), peers.start("b")
+        await a.probe("b")
+        peers.buses[a].cut()
+
+        for limit_s in 26, 5, 5:
+            with pytest.raises(NoAnswer):
+                await asyncio.wait_for(a.probe("b"), limit_s)
+
+
 async def test_an_idle_connection_stays_open_but_an_unused_session_falls_silent():
     frames = []
     async with Peers() as peers:
