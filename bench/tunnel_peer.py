@@ -8,11 +8,11 @@ authorizes nothing, and has no caches of Kubernetes objects.
 
 from __future__ import annotations
 
-import asyncio
 import importlib
 import sys
 
 import msgspec
+import uvloop
 
 from bench.tunnel_network import HOST
 from mcs.adapters.nats.credentials import NatsCredentials
@@ -73,4 +73,4 @@ async def forward(settings: PeerSettings) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(forward(msgspec.json.decode(sys.argv[1], type=PeerSettings)))
+    uvloop.run(forward(msgspec.json.decode(sys.argv[1], type=PeerSettings)))

@@ -8,7 +8,8 @@ has none of `REAL_TIME_MARKS`.
 Any other coroutine test runs on real time, and fails if it leaves a connection open. Otherwise
 Python would warn when it next collects garbage, during some other test.
 
-A test that uses a fixture named `shared_runner` runs in the `asyncio.Runner` of that fixture.
+A test that uses a fixture named `shared_runner` runs in the `asyncio.Runner` of that fixture. A
+test that uses the fixture `each_event_loop` also runs on uvloop, which is the relay's event loop.
 """
 
 import asyncio
@@ -19,6 +20,7 @@ import socket
 from pathlib import Path
 
 import pytest
+import uvloop
 
 from mcs.adapters.process.clock import SystemClock
 from mcs.testing.virtual_time import VirtualClock, VirtualLoop
@@ -68,6 +70,11 @@ def pytest_configure(config):
         config.addinivalue_line("markers", mark)
 
 
+@pytest.fixture(params=["asyncio", "uvloop"])
+def each_event_loop(request):
+    return request.param
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_pyfunc_call(pyfuncitem):
     if not inspect.iscoroutinefunction(pyfuncitem.obj):
@@ -76,6 +83,8 @@ def pytest_pyfunc_call(pyfuncitem):
     test = pyfuncitem.obj(**{name: pyfuncitem.funcargs[name] for name in names})
     if uses_virtual_time(pyfuncitem):
         run_on_virtual_time(test)
+    elif pyfuncitem.funcargs.get("each_event_loop") == "uvloop":
+        uvloop.run(test)
     elif "shared_runner" in pyfuncitem.funcargs:
         pyfuncitem.funcargs["shared_runner"].run(test)
     else:

@@ -67,10 +67,8 @@ class SocketConnection:
         self._readable: asyncio.Future[None] | None = None
         self._writable: asyncio.Future[None] | None = None
         self._writing = asyncio.Lock()
+        self._waiting_writes = 0
         tcp_socket.setblocking(False)
-        with contextlib.suppress(OSError):
-            for option in _SOCKET_OPTIONS:
-                tcp_socket.setsockopt(*option)
 
     async def connect(self, address: tuple[object, ...]) -> None:
         """Connect a new socket to an IP address and port. If that fails, close the socket.
@@ -79,6 +77,7 @@ class SocketConnection:
             OSError: The connection was refused, or the address is unreachable.
         """
         try:
+            _set_options(self._socket)
             code = self._socket.connect_ex(address)
             if code == errno.EINPROGRESS:
                 await self._wait_until_writable()
@@ -101,11 +100,15 @@ class SocketConnection:
             descriptor = self._get_descriptor()
             # The caller has passed the previous chunk on.
             self._sizer.release()
-            if not self._is_watched:
+            self._readable = self._loop.create_future()
+            if self._is_watched:
+                # uvloop silently stops watching a socket after it has reported a reset once. That
+                # report may have returned only the data that arrived before the reset.
+                self._receive()
+            else:
                 self._is_watched = True
                 self._loop.add_reader(descriptor, self._receive)
-            self._readable = self._loop.create_future()
-            await self._readable
+            await (asyncio.sleep(0) if self._readable.done() else self._readable)
         received, self._received = self._received, None
         if isinstance(received, OSError):
             raise self._fail(received) from received
@@ -122,14 +125,15 @@ class SocketConnection:
             Unavailable: The connection broke.
         """
         rest = memoryview(data)
-        async with self._writing:
-            while rest:
-                try:
-                    rest = rest[self._socket.send(rest) :]
-                except BlockingIOError:
+        if not self._waiting_writes and not (rest := self._send(rest)):
+            return
+        self._waiting_writes += 1
+        try:
+            async with self._writing:
+                while rest := self._send(rest):
                     await self._wait_until_writable()
-                except OSError as error:
-                    raise self._fail(error) from error
+        finally:
+            self._waiting_writes -= 1
 
     async def finish_writing(self) -> None:
         """End the sending direction after the data that was written so far.
@@ -174,6 +178,15 @@ class SocketConnection:
         _wake(self._writable)
         return True
 
+    def _send(self, data: memoryview) -> memoryview:
+        """Pass bytes to the kernel, and return those for which it has no room."""
+        try:
+            return data[self._socket.send(data) :] if data else data
+        except BlockingIOError:
+            return data
+        except OSError as error:
+            raise self._fail(error) from error
+
     def _receive(self) -> None:
         """Read from the socket for the waiting `read` call.
 
@@ -181,8 +194,7 @@ class SocketConnection:
         costs more than a small read. It stops when data arrives that no call is waiting for.
         """
         if self._readable is None or self._readable.done():
-            self._is_watched = False
-            self._loop.remove_reader(self._socket.fileno())
+            self._stop_watching()
             return
         try:
             self._received = self._socket.recv(self._sizer.choose_size())
@@ -191,8 +203,15 @@ class SocketConnection:
         except OSError as error:
             self._received = error
         else:
-            self._sizer.count(len(self._received))
+            if self._received:
+                self._sizer.count(len(self._received))
+            else:
+                self._stop_watching()
         self._readable.set_result(None)
+
+    def _stop_watching(self) -> None:
+        self._is_watched = False
+        self._loop.remove_reader(self._socket.fileno())
 
     async def _wait_until_writable(self) -> None:
         descriptor = self._get_descriptor()
@@ -294,6 +313,8 @@ class SystemTcpNetwork:
 
         with listener:
             listener.setblocking(False)
+            # Accepted sockets inherit the options.
+            _set_options(listener)
             watch()
             try:
                 yield listener.getsockname()[1]
@@ -349,6 +370,12 @@ async def _resolve(host: str, port: int) -> list[tuple[int, tuple[object, ...]]]
             return [(family, (host, port))]
     found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
     return [(family, address) for family, _, _, _, address in found]
+
+
+def _set_options(tcp_socket: socket.socket) -> None:
+    with contextlib.suppress(OSError):
+        for option in _SOCKET_OPTIONS:
+            tcp_socket.setsockopt(*option)
 
 
 def _wake(waiter: asyncio.Future[None] | None) -> None:

@@ -47,7 +47,14 @@ def run_process(
     configure_logging(
         form=process.log_format, level=process.log_level, component=component, cluster=cluster
     )
-    asyncio.run(run_until_signalled(work))
+    if component == "relay":
+        import uvloop
+
+        # With the standard event loop, nearly half of the function calls for a new connection are
+        # those of the loop itself.
+        uvloop.run(run_until_signalled(work))
+    else:
+        asyncio.run(run_until_signalled(work))
 
 
 async def serve_metrics(

@@ -22,6 +22,8 @@ MAX_WINDOW_BYTES: Final = 12 * MIB
 _SEND_BUFFER_BYTES: Final = 16 * 1024
 # Received chunks below this size are joined, because each chunk has a memory overhead.
 _SMALL_CHUNK_BYTES: Final = 4096
+# A connection that has read fewer bytes needs no further credit.
+_FIRST_GRANT_BYTES: Final = INITIAL_WINDOW_BYTES // 16
 _MAX_REFUSAL_BYTES: Final = 4096
 # A closed connection is reset after this time if the peer has neither finished writing nor taken
 # the last data. Such a peer may be waiting for this end to read.
@@ -46,6 +48,43 @@ class TunnelConnection:
         tenant: The tenant whose share of the limits the connection uses.
     """
 
+    # Python accesses attributes much more slowly in an object that has over 30 of them in a dict.
+    __slots__ = (
+        "_budget",
+        "_clock",
+        "_closed_s",
+        "_count",
+        "_credit",
+        "_credit_to_grant",
+        "_credit_to_return",
+        "_ending",
+        "_failure",
+        "_first_record",
+        "_has_finished",
+        "_has_peer_finished",
+        "_has_written",
+        "_is_accepted",
+        "_is_closed",
+        "_is_outgoing",
+        "_is_peer_closed",
+        "_is_released",
+        "_lent_bytes",
+        "_loop",
+        "_on_broken",
+        "_peer_credit",
+        "_read_bytes",
+        "_received",
+        "_schedule",
+        "_tenant",
+        "_traffic",
+        "_unsent",
+        "_unsent_bytes",
+        "_usage",
+        "_waiters",
+        "_window",
+        "id",
+    )
+
     def __init__(
         self,
         id: int,
@@ -59,6 +98,7 @@ class TunnelConnection:
         self.id = id
         self._budget = budget
         self._clock = clock
+        self._loop = asyncio.get_running_loop()
         self._schedule = schedule
         self._is_outgoing = opening is not None
         self._is_accepted = self._is_closed = self._is_released = False
@@ -79,7 +119,7 @@ class TunnelConnection:
         # still in memory, including the `_lent_bytes` that the last read returned.
         self._received: deque[bytes | bytearray] = deque()
         self._peer_credit = self._window = INITIAL_WINDOW_BYTES
-        self._lent_bytes = self._credit_to_grant = 0
+        self._lent_bytes = self._credit_to_grant = self._read_bytes = 0
         self._traffic = TrafficMeter()
         self._has_peer_finished = False
         self._tenant = tenant
@@ -126,11 +166,13 @@ class TunnelConnection:
                 return b""
             self._check_usable()
             await self._wait()
-        await self._budget.receiving.wait_in_line(self._usage.receivers)
-        if not self._received:
-            return await self.read()
+        if self._budget.receiving.may_be_exceeded:
+            await self._budget.receiving.wait_in_line(self._usage.receivers)
+            if not self._received:
+                return await self.read()
         data = bytes(self._received.popleft())
         self._lent_bytes = len(data)
+        self._read_bytes += len(data)
         self._budget.receiving.count(len(data))
         self._traffic.add(len(data), self._clock.monotonic())
         return data
@@ -141,9 +183,12 @@ class TunnelConnection:
         Raises:
             Unavailable: The connection broke, or one of its ends has closed it.
         """
-        await self._budget.sending.wait_in_line(self._usage.senders)
-        self._budget.sending.count(len(data))
-        await self._budget.sending.wait()
+        limiter = self._budget.sending
+        if limiter.may_be_exceeded:
+            await limiter.wait_in_line(self._usage.senders)
+        limiter.count(len(data))
+        if limiter.may_be_exceeded:
+            await limiter.wait()
         self._check_writable()
         if self._has_finished:
             raise Unavailable("cannot write to a connection after finishing writing")
@@ -200,7 +245,7 @@ class TunnelConnection:
             Unavailable: The session ended.
         """
         if not self.is_answered:
-            timer = asyncio.get_running_loop().call_later(timeout_s, self._notify)
+            timer = self._loop.call_later(timeout_s, self._notify)
             try:
                 await self._wait()
             finally:
@@ -331,6 +376,8 @@ class TunnelConnection:
         """Let the peer send about as much as the reader has consumed in the last second."""
         if self._has_peer_finished or self._is_closed or self._failure is not None:
             return
+        if self._read_bytes < _FIRST_GRANT_BYTES and self._window > INITIAL_WINDOW_BYTES // 2:
+            return
         budget = self._budget
         borrowed = max(0, self._window - INITIAL_WINDOW_BYTES)
         # Borrow at most half of the free memory, so that some remains for other connections.
@@ -406,15 +453,16 @@ class TunnelConnection:
         if self._is_peer_closed:
             raise Unavailable(f"the connection was closed in cluster {self._budget.cluster}")
 
-    async def _wait(self) -> None:
-        waiter = asyncio.get_running_loop().create_future()
-        self._waiters.append(waiter)
-        try:
-            await waiter
-        finally:
-            self._waiters.remove(waiter)
+    def _wait(self) -> asyncio.Future[None]:
+        """Return a future that is done after the next change of the connection."""
+        if self._waiters:
+            # A caller that was cancelled has left its future behind.
+            self._waiters = [each for each in self._waiters if not each.done()]
+        self._waiters.append(waiter := self._loop.create_future())
+        return waiter
 
     def _notify(self) -> None:
         for waiter in self._waiters:
             if not waiter.done():
                 waiter.set_result(None)
+        self._waiters = []

@@ -41,9 +41,14 @@ class TunnelLimits(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BandwidthLimiter:
-    """A bandwidth limit of `rate` bytes per second that allows a burst of `burst_s` seconds."""
+    """A bandwidth limit of `rate` bytes per second that allows a burst of `burst_s` seconds.
+
+    Attributes:
+        may_be_exceeded: Whether the last `count` exceeded the limit. If not, no caller must wait.
+    """
 
     def __init__(self, clock: Clock, rate: float, burst_s: float = BURST_S) -> None:
+        self.may_be_exceeded = False
         self._clock = clock
         self._rate = rate
         self._burst_s = burst_s
@@ -54,7 +59,9 @@ class BandwidthLimiter:
 
     def count(self, size_bytes: int) -> None:
         """Account for `size_bytes` transferred bytes."""
-        self._until_s = max(self._until_s, self._clock.monotonic()) + size_bytes / self._rate
+        now_s = self._clock.monotonic()
+        self._until_s = max(self._until_s, now_s) + size_bytes / self._rate
+        self.may_be_exceeded = self._until_s - now_s > self._burst_s
 
     async def wait(self) -> None:
         """Wait until the bytes that were counted so far are within the rate."""

@@ -87,7 +87,8 @@ async def splice(
     for connection in (one, other):
         if call_when_broken := getattr(connection, "call_when_broken", None):
             call_when_broken(progress.report_break)
-    directions = [asyncio.create_task(copy(one, other)), asyncio.create_task(copy(other, one))]
+    loop = progress.ended.get_loop()
+    directions = [loop.create_task(copy(one, other)), loop.create_task(copy(other, one))]
     unclosed: Sequence[DuplexConnection] = (one, other)
     try:
         await progress.ended

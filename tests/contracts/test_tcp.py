@@ -12,6 +12,8 @@ from mcs.errors import BadSettings, Unavailable
 from mcs.testing.tcp import MemoryTcpNetwork
 from tests.tunnel.peers import Peers, read_all
 
+pytestmark = pytest.mark.usefixtures("each_event_loop")
+
 HOST = "127.0.0.1"
 NETWORKS = {"sockets": lambda: SystemTcpNetwork(HOST), "memory": MemoryTcpNetwork}
 IDLE_SERVER = """
@@ -82,6 +84,19 @@ async def test_a_reset_is_an_error_for_every_later_read(connect, failure):
         for _ in range(2):
             with pytest.raises(Unavailable):
                 await client.read()
+
+
+@pytest.mark.parametrize("size", [1, 20_000])
+async def test_a_waiting_reader_gets_a_reset_that_arrives_together_with_data(connect, size):
+    async def accept(client, _address):
+        await client.read()
+        await client.write(bytes(size))
+        client.abort()
+
+    async with connect(accept) as client:
+        await client.write(b"request")
+        with pytest.raises(Unavailable):
+            await read_all(client)
 
 
 async def test_a_reset_that_a_write_has_noticed_is_no_clean_end_for_a_read(connect):

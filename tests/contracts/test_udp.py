@@ -9,6 +9,8 @@ from mcs.adapters.udp import SystemUdpNetwork
 from mcs.errors import BadSettings, Unavailable
 from mcs.testing.udp import MemoryUdpNetwork
 
+pytestmark = pytest.mark.usefixtures("each_event_loop")
+
 HOST = "127.0.0.1"
 
 

@@ -8,7 +8,9 @@ stream, and leaves everything else to nats-py.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
+import socket
 from collections.abc import Callable
 from typing import Final
 
@@ -19,6 +21,8 @@ _logger = logging.getLogger(__name__)
 _LINE_END: Final = b"\r\n"
 # The buffer has room for the largest message so far, and for this many further bytes.
 _SPARE_BYTES: Final = 32 * 1024
+# The TLS layer can hold back an incomplete record, which is smaller than this size.
+_TLS_RECORD_BYTES: Final = 20 * 1024
 
 
 class ImmediateReceiver:
@@ -52,11 +56,17 @@ class MessageFilter(asyncio.BufferedProtocol):
         inner: The protocol that receives all other operations, and the events of the transport.
         find_receiver: Called with the subscription ID of each message. It returns None if the
             message is for `inner`.
+        tcp_socket: The socket from which the transport reads.
     """
 
     def __init__(
-        self, inner: asyncio.Protocol, find_receiver: Callable[[int], ImmediateReceiver | None]
+        self,
+        inner: asyncio.Protocol,
+        find_receiver: Callable[[int], ImmediateReceiver | None],
+        tcp_socket: socket.socket | None = None,
     ) -> None:
+        self._socket = tcp_socket
+        self._wake_bytes = 1
         self._inner = inner
         self._find_receiver = find_receiver
         self._buffer = bytearray(_SPARE_BYTES)
@@ -72,8 +82,17 @@ class MessageFilter(asyncio.BufferedProtocol):
     def buffer_updated(self, nbytes: int) -> None:
         """Deliver the operations that are complete, and keep the rest."""
         self._filled_bytes += nbytes
-        if self._filled_bytes < self._needed_bytes:
-            return
+        if self._filled_bytes >= self._needed_bytes:
+            self._deliver_operations()
+        # A large message arrives in dozens of packets. Let the kernel collect most of them,
+        # instead of waking this process for each packet.
+        wake_bytes = max(1, self._needed_bytes - self._filled_bytes - _TLS_RECORD_BYTES)
+        if self._socket is not None and wake_bytes != self._wake_bytes:
+            self._wake_bytes = wake_bytes
+            with contextlib.suppress(OSError):
+                self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, wake_bytes)
+
+    def _deliver_operations(self) -> None:
         start = 0
         while (end := self._deliver_operation(start)) <= self._filled_bytes:
             start = end

@@ -79,7 +79,9 @@ class NatsTcpTransport(TcpTransport):
         if self._io_writer is not None and not unread and not self._io_writer.is_closing():
             stream = self._io_writer.transport
             inner = cast(asyncio.Protocol, stream.get_protocol())
-            stream.set_protocol(MessageFilter(inner, find_receiver))
+            stream.set_protocol(
+                MessageFilter(inner, find_receiver, stream.get_extra_info("socket"))
+            )
             self.is_filtered = True
 
     @property

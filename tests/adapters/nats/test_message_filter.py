@@ -68,6 +68,7 @@ def test_a_failing_receiver_still_gets_later_messages(piece_size, caplog):
 
 
 @pytest.mark.live
+@pytest.mark.usefixtures("each_event_loop")
 async def test_a_real_connection_is_filtered_again_after_a_restart_of_the_server(tmp_path):
     one, other = (member.name for member in CLUSTERS[:2])
     subject, received = f"mcs.ctl.{other}.{one}.", []
