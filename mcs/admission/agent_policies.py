@@ -104,7 +104,7 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
         ),
         *_build_daemon_pod_policy(user),
         *_build_adoption_policy(user, keys),
-        *_build_delegate_change_policy(user, keys),
+        *_build_delegate_change_policy(namespace, user, keys),
         *_build_restriction(
             "mcs-agent-evictions",
             user,
@@ -238,14 +238,17 @@ def _build_token_policies(user: str) -> list[Json]:
     return [*bound, lent, binding]
 
 
-def _build_delegate_change_policy(user: str, keys: Keys) -> list[Json]:
-    """Build the policy that lets the agent resize and debug only delegates."""
+def _build_delegate_change_policy(namespace: str, user: str, keys: Keys) -> list[Json]:
+    """Build the policy that lets the agent debug only delegates, and also resize stand-ins."""
+    stand_ins = quote_cel(format_stand_in_namespace(namespace))
     return _build_restriction(
         "mcs-agent-delegate-changes",
         user,
         [build_resource_rule(["UPDATE"], ["pods/ephemeralcontainers", "pods/resize"])],
-        f"{build_cel_label_value('oldObject', keys.proxy_uid_label)} != ''",
-        "resize only delegates, and may add ephemeral containers only to delegates",
+        f"{build_cel_label_value('oldObject', keys.proxy_uid_label)} != '' || "
+        f"(request.subResource == 'resize' && request.namespace == {stand_ins} && "
+        f"{build_cel_label_value('oldObject', keys.stand_in_label)} != '')",
+        "resize only delegates and stand-in pods, and may add ephemeral containers only to delegates",
     )
 
 

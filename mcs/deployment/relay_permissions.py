@@ -156,6 +156,14 @@ AGENT_RELAY_PERMISSIONS: Final = (
     ),
     Permission(
         PermissionScope.STAND_INS,
+        ["pods/resize"],
+        ["patch"],
+        "request CPU for a stand-in pod that has started on a full node",
+        "mcs-agent-delegate-changes",
+        roles=[SOURCE, RELAY],
+    ),
+    Permission(
+        PermissionScope.STAND_INS,
         ["pods/log"],
         ["get"],
         "find out why a stand-in pod is not ready",

@@ -91,6 +91,7 @@ class StandIn(NamedTuple):
         is_ready: Whether the stand-in listens, and the relays can reach the remote pod.
         waiting_reason: Why Kubernetes cannot start the container, if it has reported a reason.
         lacks_room: Whether kube-scheduler reports that its requests do not fit on a node.
+        lacks_cpu_request: Whether its container requests no CPU.
     """
 
     name: str
@@ -103,6 +104,7 @@ class StandIn(NamedTuple):
     has_ended: bool
     waiting_reason: str
     lacks_room: bool
+    lacks_cpu_request: bool
 
 
 class StandInChoice(NamedTuple):
@@ -325,6 +327,12 @@ def build_route_patch(stand_in: StandIn, route: StandInRoute, keys: Keys) -> Jso
     return {"metadata": {"uid": stand_in.uid, "annotations": annotations}}
 
 
+def build_cpu_request_patch(stand_in: StandIn) -> Json:
+    """Build the strategic patch for `pods/resize` that gives a stand-in its usual CPU request."""
+    container = {"name": STAND_IN_CONTAINER, "resources": {"requests": {"cpu": _REQUESTS["cpu"]}}}
+    return {"metadata": {"uid": stand_in.uid}, "spec": {"containers": [container]}}
+
+
 def parse_stand_in(pod: Pod, keys: Keys) -> StandIn:
     """Return the state of a pod in the namespace for stand-ins."""
     meta, has_ended = pod.metadata, get_phase(pod).ended
@@ -350,6 +358,11 @@ def parse_stand_in(pod: Pod, keys: Keys) -> StandIn:
         has_ended=has_ended,
         waiting_reason=next((reason for reason in reasons if reason not in _STARTING_REASONS), ""),
         lacks_room=scheduled is not None and "Insufficient" in (scheduled.message or ""),
+        lacks_cpu_request=any(
+            each.name == STAND_IN_CONTAINER and (each.resources.requests or {}).get("cpu") == "0"
+            for each in pod.spec.containers
+            if each.resources
+        ),
     )
 
 

@@ -30,7 +30,7 @@ class FramePublisher:
         return self._clock.monotonic() - self._disconnected_s < NATS_RESTART_S
 
     async def publish(self, subject: str, frame: bytes) -> None:
-        """Send a frame, or drop it during an outage. The link repeats the records of lost frames."""
+        """Send a frame, or drop it during an outage. The link repeats lost records."""
         try:
             await self._bus.publish(subject, frame)
         except Unavailable:

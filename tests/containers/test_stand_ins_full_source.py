@@ -10,6 +10,7 @@ from tests.containers.served_pods import (
     KEYS,
     PODS,
     SOURCE,
+    STAND_INS,
     build_deployment,
     build_pod,
     build_server,
@@ -23,6 +24,7 @@ from tests.containers.served_pods import (
     wait_until_ready,
 )
 from tools.cluster.api import ApiError
+from tools.cluster.kubelet import NodeOptions
 
 pytestmark = [
     pytest.mark.kubernetes,
@@ -36,7 +38,7 @@ NODE = f"{SOURCE}-node"
 
 @pytest.fixture(scope="module")
 def federation():
-    with run_clusters() as started:
+    with run_clusters(node=NodeOptions(pod_cgroups=True)) as started:
         yield started
 
 
@@ -118,3 +120,29 @@ async def test_a_drain_waits_for_the_replacements_and_no_replica_becomes_unready
     for old, new in zip(before, await list_pods(federation, "web"), strict=True):
         assert old["status"]["podIP"] != new["status"]["podIP"]
         assert get_ready_condition(old) == get_ready_condition(new)
+
+
+async def test_stand_ins_get_freed_cpu_before_a_waiting_pod_and_without_a_restart(federation):
+    source, [batch] = federation.planes[SOURCE], await list_pods(federation, "batch")
+    waiting = build_pod("waiting", build_server("waiting", {}))
+    waiting["spec"]["containers"][0]["resources"] = batch["spec"]["containers"][0]["resources"]
+    await source.api.create(PODS, waiting)
+
+    async def read_cpu_by_container():
+        statuses = [
+            pod["status"]["containerStatuses"][0] for pod in await source.api.items(STAND_INS)
+        ]
+        return {each["containerID"]: each["allocatedResources"]["cpu"] for each in statuses}
+
+    before = await read_cpu_by_container()
+    assert "0" in before.values()
+
+    await source.kubectl("delete", "pod", "batch")
+
+    await wait_for(
+        federation,
+        "CPU for all stand-ins",
+        read_cpu_by_container,
+        accept=lambda after: after == dict.fromkeys(before, "50m"),
+    )
+    assert "nodeName" not in (await source.api.get(f"{PODS}/waiting"))["spec"]

@@ -26,6 +26,7 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Condition, Pod
 from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pods.delegate_patches import RESIZE_SUBRESOURCE
 from mcs.kubernetes.status.reachability import (
     build_starting_stand_in_condition,
     build_unreachable_condition,
@@ -39,6 +40,7 @@ from mcs.networking.stand_ins import (
     READINESS_PORT,
     StandIn,
     StandInRoute,
+    build_cpu_request_patch,
     build_route,
     build_route_patch,
     build_stand_in_manifest,
@@ -47,6 +49,7 @@ from mcs.networking.stand_ins import (
     list_target_ports,
     parse_stand_in_choice,
 )
+from mcs.ports import Patch
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.services import CachedService, ServiceInformer
 from mcs.runtime.informers.stand_ins import StandInInformer
@@ -63,6 +66,8 @@ START_TIMEOUT_S: Final = 30.0
 # A stand-in's own grace period leaves time for a replacement. An unneeded stand-in gets less,
 # because a container that is still starting can miss SIGTERM.
 DELETION_GRACE_S: Final = 30
+# The interval at which a refused resize is repeated, because a full quota may have room again.
+RESIZE_RETRY_S: Final = 300.0
 
 _logger = logging.getLogger(__name__)
 
@@ -251,9 +256,12 @@ class StandInController:
                 await self._delete(stand_in)
             if stand_in.route != route and not stand_in.has_ended:
                 await self._update(stand_in, route)
+        # A kubelet rejects a new pod whose requests do not fit, so wait until the pod has started.
+        if current is not None and current.addresses and current.lacks_cpu_request:
+            await self._request_cpu(current)
         if current is not None and current.is_ready:
             self._progress.pop(uid, None)
-            return None
+            return RESIZE_RETRY_S if current.lacks_cpu_request else None
         return await self._await_readiness(proxy, current, route)
 
     async def _await_readiness(
@@ -337,6 +345,26 @@ class StandInController:
                 _logger.warning("a stand-in runs without its priority or requests: %s", refusals[0])
             return
         raise refusals[0]
+
+    async def _request_cpu(self, stand_in: StandIn) -> None:
+        """Resize a stand-in that has started without requests.
+
+        The kubelet defers the resize until the node has room. kube-scheduler counts the new request
+        at once, so no waiting pod takes that room.
+        """
+        try:
+            await self._context.cluster.patch(
+                PODS,
+                stand_in.name,
+                build_cpu_request_patch(stand_in),
+                namespace=self._namespace,
+                subresource=RESIZE_SUBRESOURCE,
+                type=Patch.STRATEGIC,
+            )
+        except (Forbidden, Invalid, NotFound, Conflict) as error:
+            _logger.info(
+                "stand-in %s keeps running without a CPU request: %s", stand_in.name, error
+            )
 
     async def _update(self, stand_in: StandIn, route: StandInRoute) -> None:
         patch = build_route_patch(stand_in, route, self._keys)

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from mcs.agent.stand_ins.controller import CREATE_INTERVAL_S, START_TIMEOUT_S
+from mcs.agent.stand_ins.controller import CREATE_INTERVAL_S, RESIZE_RETRY_S, START_TIMEOUT_S
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import PODS
 from mcs.ports import Patch
@@ -90,3 +90,29 @@ async def test_a_stand_in_drops_only_the_field_that_a_policy_refuses(caplog, ref
 
         assert created == [expected]
         assert "refused by a policy" in caplog.text
+
+
+@pytest.mark.parametrize("refusals", [0, 2])
+async def test_a_stand_in_without_requests_is_resized_once_it_runs(refusals):
+    async with run_source() as source:
+        resizes, patch = [], source.cluster.patch
+
+        async def admit(*arguments, **options):
+            if options.get("subresource") == "resize":
+                resizes.append(arguments)
+                if len(resizes) <= refusals:
+                    raise Forbidden("exceeded quota")
+            return await patch(*arguments, **options)
+
+        source.cluster.patch = admit
+        proxy = await source.add_pod()
+        await fail_scheduling(source)
+        assert resizes == []
+
+        name = await source.start_stand_in()
+        assert await show(proxy) == ("Running", "10.1.0.1", None)
+        await asyncio.sleep(4 * RESIZE_RETRY_S)
+
+        [container] = (await source.pod(name, NAMESPACE)).spec.containers
+        assert container.resources.requests == {"cpu": "50m", "memory": "0"}
+        assert len(resizes) == refusals + 1

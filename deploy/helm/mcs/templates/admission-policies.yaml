@@ -1406,8 +1406,11 @@ spec:
     expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
   variables: []
   validations:
-  - expression: oldObject.metadata.?labels[?'{{ .Values.domain }}/proxy-uid'].orValue('') != ''
-    message: the agent of mcs may resize only delegates, and may add ephemeral containers only to delegates
+  - expression: oldObject.metadata.?labels[?'{{ .Values.domain }}/proxy-uid'].orValue('') != '' || (request.subResource
+      == 'resize' && request.namespace == '{{ .Release.Namespace }}-stand-ins' && oldObject.metadata.?labels[?'{{ .Values.domain }}/stand-in-for'].orValue('')
+      != '')
+    message: the agent of mcs may resize only delegates and stand-in pods, and may add ephemeral containers
+      only to delegates
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -484,6 +484,9 @@ rules:
   resources: [pods]
   verbs: [create, patch]
 - apiGroups: ['']
+  resources: [pods/resize]
+  verbs: [patch]
+- apiGroups: ['']
   resources: [pods/log]
   verbs: [get]
 ---
