@@ -237,47 +237,6 @@ def build_airflow_chart():
 
 
 @workload
-def build_prefect():
-    """A flow run is a Job that gets the API key for Prefect Cloud from a Secret."""
-    flow = build_container(
-        'test "$PREFECT_API_KEY" = key',
-        env=[build_secret_variable("PREFECT_API_KEY", "prefect-api-key", "key")],
-    )
-    secret = build_object("Secret", "prefect-api-key", stringData={"key": "key"})
-    return in_namespace("prefect", secret, build_job("flow-run", flow))
-
-
-@workload
-def build_dagster():
-    """A run has Dagster's ServiceAccount, and connects to the database that dagster.yaml names."""
-    run = build_container(
-        """
-        test "$DAGSTER_PG_PASSWORD" = test
-        tool work $(sed -n 's/hostname: //p' /dagster.yaml) 5432
-        """,
-        env=[build_secret_variable("DAGSTER_PG_PASSWORD", "dagster-postgresql-secret", "password")],
-        volumeMounts=[
-            {"name": "instance", "mountPath": "/dagster.yaml", "subPath": "dagster.yaml"}
-        ],
-    )
-    instance = {"dagster.yaml": "hostname: dagster-postgresql\n"}
-    return in_namespace(
-        "dagster",
-        *build_account("dagster"),
-        build_object("ConfigMap", "dagster-instance", data=instance),
-        build_object("Secret", "dagster-postgresql-secret", stringData={"password": "test"}),
-        *build_server("dagster-postgresql", 5432, "tool talk 5432"),
-        build_job(
-            "run",
-            run,
-            serviceAccountName="dagster",
-            volumes=[{"name": "instance", "configMap": {"name": "dagster-instance"}}],
-        ),
-        consent="all",
-    )
-
-
-@workload
 def build_snakemake():
     """A Job without annotations gets the credentials of an object store from a Secret."""
     rule = build_container(
@@ -507,25 +466,6 @@ def build_kserve():
         build_service("iris-predictor", 80, 8080),
         build_service("headless-predictor", 80, 8080, app="iris-predictor", clusterIP="None"),
         build_job("client", client, annotations=None),
-    )
-
-
-@workload
-def build_keda():
-    """Consumers become ready once they have received and acknowledged a message from the broker."""
-    consumer = build_container(
-        """
-        until tool work rabbitmq.default.svc.cluster.local 5672; do sleep 1; done
-        touch /tmp/consumed
-        sleep 3600
-        """,
-        readinessProbe={"exec": {"command": ["cat", "/tmp/consumed"]}, "periodSeconds": 2},
-    )
-    return in_namespace(
-        "default",
-        *build_server("rabbitmq", 5672, "tool talk 5672"),
-        build_deployment("rabbitmq-consumer", consumer, annotations=ELECTED, replicas=2),
-        consent="services",
     )
 
 

@@ -96,8 +96,9 @@ class Registry(ThreadingHTTPServer):
             return build_image(name, [self.base_layer], {"Entrypoint": ["sleep", "2147483647"]})
         if program in self._programs:
             layers = [self.base_layer, self._programs[program]]
-            # The manifests of mcs rely on the user that its Dockerfile sets.
-            user = "65532:65532" if program.startswith("mcs") else ""
+            # The manifests of these projects rely on the user that their images set.
+            is_nonroot = program.startswith(("mcs", "keda")) or "knative.dev" in name
+            user = "65532:65532" if is_nonroot else ""
             return build_image(name, layers, {"Entrypoint": [program], "User": user})
         return build_image(name, [self.base_layer], {"Entrypoint": ["/bin/start"]})
 

@@ -64,6 +64,7 @@ class Part:
         links: The target of each symbolic link to restore, because Go module archives omit links.
         edits: The old and the new text for each source file to patch before the build.
         conda_packages: The conda-forge packages that contain the same programs.
+        tags: The Go build tags.
     """
 
     module: str
@@ -73,6 +74,7 @@ class Part:
     links: dict[str, str] = field(default_factory=dict, repr=False)
     edits: dict[str, tuple[str, str]] = field(default_factory=dict, repr=False)
     conda_packages: tuple[str, ...] = field(default=(), repr=False)
+    tags: tuple[str, ...] = field(default=(), repr=False)
 
 
 PARTS = {
@@ -200,11 +202,34 @@ PARTS = {
         module="github.com/kubeflow/trainer/v2",
         packages={"trainer": "github.com/kubeflow/trainer/v2/cmd/trainer-controller-manager"},
     ),
+    # Debian's Prometheus cannot discover the pods of a Kubernetes cluster.
+    "prometheus-kubernetes": Part(
+        module="github.com/prometheus/prometheus",
+        packages={"prometheus": "github.com/prometheus/prometheus/cmd/prometheus"},
+        tags=("remove_all_sd", "enable_kubernetes_sd"),
+    ),
+    "keda": Part(
+        module="github.com/kedacore/keda/v2",
+        packages={
+            "keda": "github.com/kedacore/keda/v2/cmd/operator",
+            "keda-metrics-apiserver": "github.com/kedacore/keda/v2/cmd/adapter",
+        },
+    ),
+    "knative": Part(
+        module="knative.dev/serving",
+        packages={
+            name: f"knative.dev/serving/cmd/{name}"
+            for name in ("activator", "autoscaler", "controller", "queue", "webhook")
+        },
+    ),
 }
 
 # These third-party controllers are slow to compile, so `main` builds them only if they are named.
 CONTROLLERS = ("kueue", "karpenter", "tekton", "jobset", "lws", "kuberay", "trainer")
-_ONLY_IF_NAMED = (*CONTROLLERS, "conformance", "metrics-server", "kube-router")
+_ONLY_IF_NAMED = (
+    *CONTROLLERS,
+    *("conformance", "metrics-server", "kube-router", "keda", "knative", "prometheus-kubernetes"),
+)
 # Optimizing these programs would take longer than they compute in all tests together. Only their
 # standard library is optimized, which they share with the other parts.
 _MOSTLY_IDLE = (*_ONLY_IF_NAMED, "argo", "krew", "natscli")
@@ -237,15 +262,15 @@ def is_built(name: str) -> bool:
     return all((_get_build_folder(name) / program).exists() for program in PARTS[name].packages)
 
 
-def download_source(name: str) -> Path:
-    """Download the Go module of a part and return its folder, which may include manifests."""
-    part = PARTS[name]
-    command = [str(locate_go(get_cache_folder())), "mod", "download", "-json", part.module]
+def download_source(name: str, dependency: str = "") -> Path:
+    """Download the Go module of a part, or one of its dependencies, and return its folder."""
+    module = dependency or PARTS[name].module
+    command = [str(locate_go(get_cache_folder())), "mod", "download", "-json", module]
     result = subprocess.run(
         command, cwd=_get_module_folder(name), capture_output=True, text=True, check=False
     )
     if result.returncode != 0:
-        raise BuildFailed(f"downloading {part.module} failed:\n{result.stderr}{result.stdout}")
+        raise BuildFailed(f"downloading {module} failed:\n{result.stderr}{result.stdout}")
     return Path(json.loads(result.stdout)["Dir"])
 
 
@@ -319,8 +344,8 @@ def _compute_fingerprint(name: str) -> str:
     for file in sorted(_get_module_folder(name).iterdir()):
         digest.update(file.read_bytes())
     digest.update(repr(PARTS[name]).encode())
-    for edit in PARTS[name].edits.items():
-        digest.update(repr(edit).encode())
+    for setting in (*PARTS[name].edits.items(), *PARTS[name].tags):
+        digest.update(repr(setting).encode())
     return digest.hexdigest()[:12]
 
 
@@ -367,6 +392,7 @@ def _build(name: str, programs: list[str], folder: Path) -> None:
             command = [
                 *(go, "build", "-trimpath", _NO_DEBUG_INFO, *source_flags),
                 *("-ldflags", _format_linker_flags(part, version), "-o", str(target)),
+                f"-tags={','.join(part.tags)}",
                 part.packages[program],
             ]
             _run_build(f"{program} {version}", command, module)

@@ -1,8 +1,7 @@
 """Third-party Python programs for tests, each installed in its own virtualenv on first use.
 
 They are not among the test dependencies, because most tests do not need them, and some require
-other
-versions of packages that mcs uses. `locate_python("airflow")` returns the interpreter of the
+other versions of packages that mcs uses. `locate_python("airflow")` returns the interpreter of the
 virtualenv with Airflow.
 """
 
@@ -21,11 +20,13 @@ _MARKER_FILE = "installed"
 PACKAGES = {
     "airflow": ("apache-airflow-providers-cncf-kubernetes==12.0.0", "apache-airflow-core==3.3.2"),
     "clients": ("grpcio==1.76.0", "pymongo==4.15.3"),
+    "dagster": ("dagster==1.13.27", "dagster-k8s==0.29.27", "dagster-postgres==0.29.27"),
     "dask": ("dask-kubernetes==2026.3.0", "distributed==2026.11.0"),
     "jupyterhub": (
         *("jupyterhub-kubespawner==7.1.0", "jupyterhub==6.1.1"),
         "jupyter-server==2.21.3",
     ),
+    "prefect": ("prefect==3.9.4", "prefect-kubernetes==0.8.0"),
     "snakemake": (
         *("snakemake==9.27.2", "snakemake-executor-plugin-kubernetes==0.5.1"),
         "snakemake-storage-plugin-s3==0.3.6",

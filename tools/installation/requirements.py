@@ -25,6 +25,7 @@ _DEBIAN_PACKAGES = {
     "java": "default-jre-headless",
     "mount": "mount",
     "nginx": "nginx-light",
+    "redis-server": "redis-server",
     "rsync": "rsync",
     "tinyproxy": "tinyproxy-bin",
     "zsh": "zsh",
