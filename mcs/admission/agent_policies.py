@@ -248,7 +248,7 @@ def _build_delegate_change_policy(namespace: str, user: str, keys: Keys) -> list
         f"{build_cel_label_value('oldObject', keys.proxy_uid_label)} != '' || "
         f"(request.subResource == 'resize' && request.namespace == {stand_ins} && "
         f"{build_cel_label_value('oldObject', keys.stand_in_label)} != '')",
-        "resize only delegates and stand-in pods, and may add ephemeral containers only to delegates",
+        "resize only delegates and stand-in pods, and may debug only delegates",
     )
 
 

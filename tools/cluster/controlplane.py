@@ -30,6 +30,7 @@ from tools.cluster.kubelet import NodeOptions
 from tools.cluster.machine import Machine
 from tools.cluster.nodes import KWOK_ANNOTATION, build_node
 from tools.installation import parts
+from tools.polling import WaitTimeout
 from tools.process.free_ports import PortLease, reserve_port
 from tools.process.managed_resource import ManagedResource
 from tools.process.processes import Process
@@ -246,7 +247,11 @@ class ControlPlane(ManagedResource):
         for process in node_processes.values():
             await process.start()
         self.processes |= node_processes
-        await self.api.wait(f"/api/v1/nodes/{name}", _is_schedulable)
+        try:
+            await self.api.wait(f"/api/v1/nodes/{name}", _is_schedulable)
+        except WaitTimeout as error:
+            error.add_note(node_processes["kubelet"].tail())
+            raise
 
     @property
     def address(self) -> str:

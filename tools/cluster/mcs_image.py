@@ -30,13 +30,18 @@ _PROGRAMS = {"mcs": "-m mcs", "python": ""}
 """The programs in /bin, each with the arguments that it passes to Python."""
 
 
-def write_layer(path: Path) -> Path:
-    """Write the image layer as a tar file of about 180 MB, and return its path."""
-    files = dict(_list_files())
+def write_layer(path: Path, tree: Path = _ROOT) -> Path:
+    """Write the image layer as a tar file of about 180 MB, and return its path.
+
+    Args:
+        path: The file to write. Its stem is the name of the image, and also starts mcs.
+        tree: The source tree with the version of mcs.
+    """
+    files = dict(_list_files(tree))
     libraries = [Path(sys.executable).resolve(), *(p for p in files.values() if ".so" in p.name)]
     for library in find_shared_libraries(libraries):
         files[f"lib64/{library.name}"] = library
-    for program, arguments in _PROGRAMS.items():
+    for program, arguments in ({path.stem: _PROGRAMS["mcs"]} | _PROGRAMS).items():
         start = files[f"bin/{program}"] = path.with_suffix(f".{program}.sh")
         start.write_text(_START_SCRIPT.format(arguments=arguments))
         start.chmod(0o755)
@@ -47,13 +52,13 @@ def write_layer(path: Path) -> Path:
     return path
 
 
-def _list_files() -> Iterator[tuple[str, Path]]:
+def _list_files(tree: Path) -> Iterator[tuple[str, Path]]:
     """Yield the image path and local path of each file of Python, mcs and its dependencies."""
     library = _PYTHON / "lib" / _VERSION
     yield str(_PYTHON / "bin" / _VERSION), Path(sys.executable).resolve()
     standard = Path(sysconfig.get_path("stdlib"))
     yield from _list_folder(standard, library)
-    yield from _list_folder(_ROOT / "mcs", library / "site-packages" / "mcs")
+    yield from _list_folder(tree / "mcs", library / "site-packages" / "mcs")
     for name in sorted(_collect_dependencies("mcs", set())):
         for file in importlib.metadata.files(name) or ():
             if "tests" not in file.parts and ".." not in file.parts:

@@ -1409,8 +1409,7 @@ spec:
   - expression: oldObject.metadata.?labels[?'{{ .Values.domain }}/proxy-uid'].orValue('') != '' || (request.subResource
       == 'resize' && request.namespace == '{{ .Release.Namespace }}-stand-ins' && oldObject.metadata.?labels[?'{{ .Values.domain }}/stand-in-for'].orValue('')
       != '')
-    message: the agent of mcs may resize only delegates and stand-in pods, and may add ephemeral containers
-      only to delegates
+    message: the agent of mcs may resize only delegates and stand-in pods, and may debug only delegates
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
