@@ -129,6 +129,23 @@ TABLES: Final = {
         PageRow("One upload at a round-trip time of 60 ms", "tunnel", "upload, 60 ms"),
         PageRow("One download without delay", "tunnel", "download, 0 ms"),
         PageRow("New connections", "tunnel", "new connections"),
+        PageRow("CPU time for a GiB", "tunnel", "CPU for a GiB: relays and NATS"),
+        PageRow(
+            "CPU time for a GiB, with `GOGC` for NATS",
+            "tunnel",
+            "CPU for a GiB, production values: relays and NATS",
+        ),
+        PageRow("Memory of NATS with `GOGC`", "tunnel", "memory of NATS, production values"),
+        PageRow(
+            "CPU time for a new connection, 16 clients",
+            "tunnel",
+            "CPU for a new connection, 16 at a time: relays and NATS",
+        ),
+        PageRow(
+            "CPU time for a new connection, one client",
+            "tunnel",
+            "CPU for a new connection, one at a time: relays and NATS",
+        ),
         PageRow("Memory with 1,000 idle connections", "tunnel", "memory, 1,000 idle connections"),
         PageRow(
             "Memory with 1,000 connections whose readers have stalled",

@@ -10,7 +10,7 @@ nats-server runs with TLS and the accounts of `mcs nats init`. Each relay is a s
   delays all data. The baseline is a direct TCP connection, through the same kind of proxy. The
   proxy models neither packet loss nor TCP's own windows.
 - `cpu`: The CPU time of both relays and nats-server for a GiB, and for a new connection with one
-  small request.
+  small request. The GiB is measured again with each version's settings for NATS in production.
 - `scheduling`: The latency of scheduling 100 pods per second, measured as in `bench.pipeline`,
   while a transfer uses the same NATS server.
 - `memory`: The memory of the larger relay with 1,000 connections. They are idle at first, and then
@@ -116,22 +116,31 @@ async def measure_cpu(testbed: TunnelTestbed, report: Report, *, short: bool) ->
         f"a new connection, {CLIENTS} at a time": (concurrent, "ms", 1000 / 800),
         "a new connection, one at a time": (sequential, "ms", 1000 / 400),
     }
+
+    async def compare(versions: Sequence[RelayPair], case: str, suffix: str = "") -> None:
+        load, unit, factor = cases[case]
+        relays_s, total_s = [0.0] * len(versions), [0.0] * len(versions)
+        for index, relays in take_turns(versions, rounds):
+            processes = [relays.nats, *relays.processes]
+            before_s = [process.cpu_seconds() for process in processes]
+            await asyncio.to_thread(load, relays.port)
+            used_s = [
+                process.cpu_seconds() - earlier_s
+                for process, earlier_s in zip(processes, before_s, strict=True)
+            ]
+            total_s[index] += sum(used_s)
+            relays_s[index] += sum(used_s[1:])
+        for label, seconds in ("relays and NATS", total_s), ("relays", relays_s):
+            values = [each * factor / rounds for each in seconds]
+            add_comparison(report, f"CPU for {case}{suffix}: {label}", values, unit)
+
     async with testbed.start_both_versions() as versions:
-        for case, (load, unit, factor) in cases.items():
-            relays_s, total_s = [0.0] * len(versions), [0.0] * len(versions)
-            for index, relays in take_turns(versions, rounds):
-                processes = [testbed.nats, *relays.processes]
-                before_s = [process.cpu_seconds() for process in processes]
-                await asyncio.to_thread(load, relays.port)
-                used_s = [
-                    process.cpu_seconds() - earlier_s
-                    for process, earlier_s in zip(processes, before_s, strict=True)
-                ]
-                total_s[index] += sum(used_s)
-                relays_s[index] += sum(used_s[1:])
-            for label, seconds in ("relays and NATS", total_s), ("relays", relays_s):
-                values = [each * factor / rounds for each in seconds]
-                add_comparison(report, f"CPU for {case}: {label}", values, unit)
+        for case in cases:
+            await compare(versions, case)
+    async with testbed.start_both_versions(production=True) as versions:
+        await compare(versions, "a GiB", ", production values")
+        memory = [each.nats.rss_bytes() / MIB for each in versions]
+        add_comparison(report, "memory of NATS, production values", memory, "MiB")
 
 
 async def measure_memory(testbed: TunnelTestbed, report: Report, *, short: bool) -> None:  # noqa: ARG001 (all groups have the same signature)

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 import msgspec
+import yaml
 
 from bench import tunnel_network as network
 from bench.commits import ROOT
@@ -33,10 +34,11 @@ _BASELINE_CLUSTERS: Final = ("baseline-near", "baseline-far")
 
 
 class RelayPair(NamedTuple):
-    """Two running relays, and the port on which the first one accepts clients."""
+    """Two running relays, their NATS server, and the port on which the first accepts clients."""
 
     port: int
     processes: list[Process]
+    nats: NatsServer
 
     def read_memory_mib(self) -> float:
         """Return the resident memory of the larger relay."""
@@ -74,19 +76,31 @@ class TunnelTestbed(NamedTuple):
             await asyncio.gather(*(process.start() for process in processes))
             port = int(re.findall(r"listening on (\d+)", processes[0].log.read_text())[0])
             await asyncio.to_thread(time_transfer, port, Direction.UPLOAD, 1)
-            yield RelayPair(port, processes)
+            yield RelayPair(port, processes, self.nats)
         finally:
             for process in processes:
                 process.kill()
 
     @contextlib.asynccontextmanager
-    async def start_both_versions(self) -> AsyncIterator[list[RelayPair]]:
-        """Run the relays of this checkout, followed by those of the baseline if it is available."""
+    async def start_both_versions(
+        self, *, production: bool = False
+    ) -> AsyncIterator[list[RelayPair]]:
+        """Run the relays of this checkout, followed by those of the baseline if it is available.
+
+        With `production`, each version gets its own NATS server, which has the environment
+        variables from that version's Helm values for production.
+        """
         async with contextlib.AsyncExitStack() as stack:
-            yield [
-                await stack.enter_async_context(self.start_relays(tree))
-                for tree in filter(None, (ROOT, self.baseline))
-            ]
+            versions = []
+            for index, tree in enumerate(filter(None, (ROOT, self.baseline))):
+                testbed = self
+                if production:
+                    values = (tree / "deploy/nats/production-values.yaml").read_text()
+                    nats = _build_nats(self.folder / f"nats-{index}", self.credentials)
+                    nats.environment |= yaml.safe_load(values)["container"]["env"]
+                    testbed = self._replace(nats=await stack.enter_async_context(nats))
+                versions.append(await stack.enter_async_context(testbed.start_relays(tree)))
+            yield versions
 
     def _build_relay(self, tree: Path, cluster: str, peer: str, nats_port: int) -> Process:
         login = self.credentials.folder.get_login(NatsMember(NatsRole.CLUSTER, cluster))
@@ -109,9 +123,13 @@ class TunnelTestbed(NamedTuple):
 async def start_testbed(folder: Path, baseline: Path | None) -> AsyncIterator[TunnelTestbed]:
     """Run a new NATS server, and the server behind the relays."""
     credentials = FederationCredentials(folder / "credentials", _CLUSTERS + _BASELINE_CLUSTERS)
-    configuration = credentials.configuration() | {"jetstream": {"sync_interval": "always"}}
-    async with NatsServer(folder / "nats", configuration=configuration) as nats:
+    async with _build_nats(folder / "nats", credentials) as nats:
         yield TunnelTestbed(folder, nats, credentials, network.start_server(), baseline)
+
+
+def _build_nats(folder: Path, credentials: FederationCredentials) -> NatsServer:
+    configuration = credentials.configuration() | {"jetstream": {"sync_interval": "always"}}
+    return NatsServer(folder, configuration=configuration)
 
 
 def time_transfer(port: int, direction: Direction, size: int) -> float:

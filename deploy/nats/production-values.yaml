@@ -22,6 +22,7 @@ container:
     tag: 2.15.1-alpine
   env:
     GOMEMLIMIT: 1600MiB
+    GOGC: "1000"
   merge:
     resources:
       requests: {cpu: "1", memory: 2Gi}

@@ -24,7 +24,7 @@ from mcs.tunnel.messages import HEADER, ProtocolViolation, Record, TunnelFrame
 FRAME_BYTES: Final = 768 * 1024
 # A session can always have this many unacknowledged bytes.
 MIN_IN_FLIGHT_BYTES: Final = 256 * 1024
-# This limit permits 133 MiB/s at a round-trip time of 60 ms.
+# This limit permits over 100 MiB/s at a round-trip time of 60 ms.
 MAX_IN_FLIGHT_BYTES: Final = 8 * MIB
 # The limit for all sessions that send to one process. By default, nats-server disconnects a client
 # as a slow consumer when 64 MiB are waiting for it.
@@ -171,7 +171,10 @@ class ReliableLink:
         self._traffic.add(size_bytes, self.heard_s)
         self._total_traffic.add(size_bytes, self.heard_s)
         self._bytes_to_acknowledge += size_bytes
-        self.is_frame_due |= self._bytes_to_acknowledge >= _ACKNOWLEDGE_BYTES
+        # Only a sender with a large window sends a large frame. Its acknowledgement can wait, and
+        # then usually shares a message with new credit.
+        due_bytes = 3 * size_bytes if size_bytes > FRAME_BYTES * 2 // 3 else _ACKNOWLEDGE_BYTES
+        self.is_frame_due |= self._bytes_to_acknowledge >= due_bytes
         return frame.records
 
     def _process_acknowledgement(self, frame: TunnelFrame) -> None:

@@ -105,14 +105,17 @@ async def test_another_namespace_at_the_connection_limit(clusters, load):
     await source.apply(objects)
     await source.kubectl("wait", "pod/pool", "-n=greedy", "--for=condition=Ready", "--timeout=3m")
     await wait_until_old_relays_are_gone(clusters)
-    pod, accepted = await source.api.get("/api/v1/namespaces/greedy/pods/pool"), 0
+    pod = await source.api.get("/api/v1/namespaces/greedy/pods/pool")
+    address, accepted = pod["status"]["podIP"], 0
 
     with contextlib.ExitStack() as stack:
         async with load.expect_no_failures():
             for _ in range(200):
-                reader, writer = await asyncio.open_connection(pod["status"]["podIP"], ECHO_PORT)
-                stack.callback(writer.close)
-                accepted += await echo(reader, writer)
+                # The reset of a refused connection can arrive before `open_connection` returns.
+                with contextlib.suppress(ConnectionResetError):
+                    reader, writer = await asyncio.open_connection(address, ECHO_PORT)
+                    stack.callback(writer.close)
+                    accepted += await echo(reader, writer)
 
     # The namespace gets 80 % of each of the two replicas.
     assert 50 < accepted <= 80

@@ -14,7 +14,7 @@ from mcs.runtime.counters import COUNTERS
 from mcs.tunnel.limits import MIB
 from mcs.tunnel.link import FRAME_BYTES, MIN_IN_FLIGHT_BYTES
 from tests.attacks.federation import CLUSTERS, running_server
-from tests.tunnel.peers import Peers, accept_connections, transfer
+from tests.tunnel.peers import Peers, accept_connections, read_all, transfer
 from tools.polling import eventually
 from tools.servers.nats_cluster import NatsCluster
 from tools.servers.nats_credentials import FederationCredentials
@@ -204,3 +204,23 @@ async def test_replicas_on_different_servers_of_a_nats_cluster_take_over_from_ea
             chosen = next(replica for replica in servers if servers[replica])
             await transfer(client, servers.pop(chosen)[-1], 8 * MIB)
             await peers.stop(chosen)
+
+
+@pytest.mark.virtual_time
+async def test_a_fast_transfer_needs_fewer_acknowledgements_than_frames():
+    async with Peers() as peers:
+        a, b = peers.start("a"), peers.start("b")
+        servers, sizes = accept_connections(b), []
+        client = await a.open("b", "test", b"")
+        peers.broker.route = lambda _, data: sizes.append(len(data)) or (0.001,)
+        reading = asyncio.create_task(read_all(servers[0]))
+
+        for number in range(100):
+            if number == 40:
+                # The windows have reached their full size.
+                sizes.clear()
+            await client.write(bytes(FRAME_BYTES))
+        await client.finish_writing()
+
+        assert len(await reading) == 100 * FRAME_BYTES
+        assert sum(size < 1024 for size in sizes) <= 40
