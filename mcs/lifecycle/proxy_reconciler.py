@@ -38,6 +38,7 @@ from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pod_state import PodState, find_fixed_target, get_pod_state, has_finalizer
 from mcs.kubernetes.pods.constraints import list_non_mcs_scheduling_gates
 from mcs.kubernetes.status import scheduled_condition
+from mcs.kubernetes.status.reachability import find_forced_deletion, is_ready
 from mcs.lifecycle import user_messages
 from mcs.lifecycle.reason_text import format_deferral, format_reason
 from mcs.names import Keys, format_virtual_node_name, get_pool_of_prospective_node
@@ -306,6 +307,8 @@ def _show(view: ProxyView, latest: Placement | None) -> tuple[ProxyStep, ...]:
     leaving = view.proxy.metadata.deletion_timestamp is not None
     if not latest.started:
         return () if leaving or latest.target in view.lost else _show_unstarted(latest, seen)
+    if find_forced_deletion(view.proxy) and is_ready(view.proxy):
+        return (ShowDelegateStatus(seen, urgent=True),)
     return (ShowDelegateStatus(seen, urgent=seen.phase is not Phase.PENDING and not leaving),)
 
 

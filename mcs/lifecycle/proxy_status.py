@@ -38,7 +38,7 @@ from mcs.kubernetes.status.observed_generation import (
     add_generation_to_conditions,
     find_observed_generation,
 )
-from mcs.kubernetes.status.reachability import READY
+from mcs.kubernetes.status.reachability import READY, find_forced_deletion
 from mcs.kubernetes.status.resource_status import diff_pod_resources
 from mcs.kubernetes.status.status_patch import build_status_patch, diff_conditions
 from mcs.lifecycle.user_messages import DISPLACED, format_displacement
@@ -85,7 +85,7 @@ def build_proxy_status_patch(
     changes: Json = {}
     if _may_take_phase(proxy, delegate.phase):
         conditions = select_mirrored_conditions(proxy, observed, record)
-        unready = unready or find_unmet_load_balancer_gate(proxy)
+        unready = unready or find_forced_deletion(proxy) or find_unmet_load_balancer_gate(proxy)
         if unready is not None:
             conditions = tuple(
                 unready if (item.type, item.status) == (READY, "True") else item

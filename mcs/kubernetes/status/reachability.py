@@ -209,3 +209,15 @@ def has_condition(pod: Pod, condition: Condition) -> bool:
         == (condition.type, condition.reason, condition.message)
         for item in pod.status.conditions or ()
     )
+
+
+def find_forced_deletion(proxy: Pod) -> Condition | None:
+    """Return a `Ready=False` condition if a proxy was deleted without a grace period.
+
+    An ordinary pod would be gone already, but a finalizer keeps the proxy until its target has
+    confirmed the deletion. Services and scripts must not take it for a working pod in that time.
+    """
+    if proxy.metadata.deletion_grace_period_seconds != 0:
+        return None
+    message = "the pod was deleted without a grace period"
+    return Condition(type=READY, status="False", reason="Deleted", message=message)
