@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from mcs.names import VIRTUAL_NODE_PREFIX, VIRTUAL_NODE_TAINT
-from tools.conformance import clusters, results, storage
+from tools.conformance import classes, clusters, results
 from tools.conformance.clusters import SOURCE, TARGET, ConformanceFederation
 from tools.conformance.results import Attempt, Verdict
 from tools.conformance.workers import PlannedTest, Suite, is_waiting_test, run_tests
@@ -60,7 +60,7 @@ class _Run:
         async with ConformanceFederation() as federation, asyncio.TaskGroup() as tasks:
             source, target = (federation.planes[name].api for name in (SOURCE, TARGET))
             mirror = tasks.create_task(
-                storage.mirror_classes(source, target, clusters.NAMESPACE_PREFIX)
+                classes.mirror_classes(source, target, clusters.NAMESPACE_PREFIX)
             )
             suite, pending = self._define_suite(federation), list(self._attempts)
             try:
@@ -84,7 +84,7 @@ class _Run:
                 *(f"--kubeconfig={source.kubeconfig}", f"--kubectl-path={kubectl}"),
                 *("--provider=skeleton", "--num-nodes=1", "--dump-logs-on-failure=false"),
                 f"--non-blocking-taints={VIRTUAL_NODE_TAINT}",
-                f"--storage.testdriver={storage.DRIVER_FILE}",
+                f"--storage.testdriver={Path(__file__).with_name('storage_driver.yaml')}",
                 *("--ginkgo.v", "--ginkgo.no-color", "--ginkgo.silence-skips"),
                 "--ginkgo.timeout=24h",
             ],

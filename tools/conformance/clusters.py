@@ -78,6 +78,32 @@ kind: MutatingAdmissionPolicyBinding
 metadata: {{name: elect}}
 spec: {{policyName: elect}}
 """
+# The label of a namespace does not open a Service without a selector.
+_SERVICE_POLICY = f"""
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicy
+metadata: {{name: open}}
+spec:
+  failurePolicy: Fail
+  reinvocationPolicy: Never
+  matchConstraints:
+    namespaceSelector: {{matchLabels: {{{_ELECT_LABEL}: "true"}}}}
+    resourceRules:
+    - {{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [services]}}
+  matchConditions:
+  - name: manual-endpoints
+    expression: "!has(object.spec.selector) && object.spec.type != 'ExternalName'"
+  mutations:
+  - patchType: ApplyConfiguration
+    applyConfiguration:
+      expression: >-
+        Object{{metadata: Object.metadata{{labels: {{"{TARGET_LABELS}{TARGET}": "enabled"}}}}}}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata: {{name: open}}
+spec: {{policyName: open}}
+"""
 # The source enforces the Pod Security level that each test sets on its namespace.
 _TENANCY_POLICY = f"""
 apiVersion: {Keys().domain}/v1
@@ -112,10 +138,10 @@ class ConformanceFederation(Federation):
     """A source and a target with relays, in which pods can reach nothing outside their cluster."""
 
     def __init__(self) -> None:
-        options, self._elect_policy = _OPTIONS, _ELECT_POLICY
+        options, self._policies = _OPTIONS, f"{_ELECT_POLICY}---{_SERVICE_POLICY}"
         if parts.get_kubernetes_minor() < (1, 36):
             options = replace(_OPTIONS, flags={"apiserver": _BETA_POLICY_FLAGS})
-            self._elect_policy = _ELECT_POLICY.replace("k8s.io/v1\n", "k8s.io/v1beta1\n")
+            self._policies = self._policies.replace("k8s.io/v1\n", "k8s.io/v1beta1\n")
         super().__init__(SOURCE, TARGET, options=options, node=_NODE, relays=True)
 
     async def start(self) -> None:
@@ -128,7 +154,7 @@ class ConformanceFederation(Federation):
             raise_fence(plane.machine, nats_port)
             plane.processes["kwok"].kill()
             await local_path.start_local_path_provisioner(plane)
-        await self.planes[SOURCE].apply(self._elect_policy)
+        await self.planes[SOURCE].apply(self._policies)
         await self.planes[TARGET].apply(_TENANCY_POLICY)
 
     async def save_objects(self, namespaces: Iterable[str], file: Path) -> None:
