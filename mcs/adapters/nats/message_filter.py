@@ -21,8 +21,8 @@ _logger = logging.getLogger(__name__)
 _LINE_END: Final = b"\r\n"
 # The buffer has room for the largest message so far, and for this many further bytes.
 _SPARE_BYTES: Final = 32 * 1024
-# The TLS layer can hold back an incomplete record, which is smaller than this size.
-_TLS_RECORD_BYTES: Final = 20 * 1024
+# A TLS layer holds back an incomplete record of up to 17 KiB. An HTTPS proxy adds a second layer.
+_HELD_BACK_BYTES: Final = 2 * 17 * 1024
 
 
 class ImmediateReceiver:
@@ -86,7 +86,7 @@ class MessageFilter(asyncio.BufferedProtocol):
             self._deliver_operations()
         # A large message arrives in dozens of packets. Let the kernel collect most of them,
         # instead of waking this process for each packet.
-        wake_bytes = max(1, self._needed_bytes - self._filled_bytes - _TLS_RECORD_BYTES)
+        wake_bytes = max(1, self._needed_bytes - self._filled_bytes - _HELD_BACK_BYTES)
         if self._socket is not None and wake_bytes != self._wake_bytes:
             self._wake_bytes = wake_bytes
             with contextlib.suppress(OSError):
