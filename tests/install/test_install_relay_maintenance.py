@@ -10,10 +10,16 @@ import json
 import pytest
 
 from mcs.settings import RelaySettings
-from mcs.tunnel.session import ABANDON_AFTER_S
 from tests.containers.served_pods import ECHO_PORT, build_pod, build_server, build_service
+from tests.install.installed_relays import (
+    INSTALL,
+    RELAYS,
+    change_relays,
+    echo,
+    list_relay_uids,
+    wait_until_old_relays_are_gone,
+)
 from tests.install.recorded_settings import succeed
-from tools.polling import eventually
 
 pytestmark = [
     pytest.mark.kubernetes,
@@ -21,33 +27,6 @@ pytestmark = [
     pytest.mark.needs("containerd", "coredns"),
     pytest.mark.in_order,
 ]
-
-INSTALL = "mcs install kind-c1 kind-c2 --share-namespace default --replicas 2"
-RELAYS = "/api/v1/namespaces/mcs-system/pods?labelSelector=app.kubernetes.io/name%3Dmcs-relay"
-
-
-async def change_relays(clusters, *command):
-    for plane in clusters.planes.values():
-        await plane.kubectl("--namespace=mcs-system", *command, "deployment/mcs-relay")
-
-
-async def list_relay_uids(clusters):
-    pods = [pod for plane in clusters.planes.values() for pod in await plane.api.items(RELAYS)]
-    return {pod["metadata"]["uid"] for pod in pods}
-
-
-async def wait_until_old_relays_are_gone(clusters):
-    await change_relays(clusters, "rollout", "status")
-    await eventually(
-        lambda: list_relay_uids(clusters), accept=lambda uids: len(uids) == 4, timeout_s=120
-    )
-
-
-async def echo(reader, writer):
-    with contextlib.suppress(ConnectionError):
-        writer.write(b"ping\n")
-        return await asyncio.wait_for(reader.readline(), ABANDON_AFTER_S / 2) == b"ping\n"
-    return False
 
 
 @contextlib.asynccontextmanager

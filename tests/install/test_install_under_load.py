@@ -12,14 +12,14 @@ import pytest
 from bench.commits import export_commit
 from tests.containers.served_pods import ECHO_PORT, build_pod, build_server, build_service
 from tests.containers.steady_load import SteadyLoad
-from tests.install.recorded_settings import succeed
-from tests.install.test_install_relay_maintenance import (
+from tests.install.installed_relays import (
     INSTALL,
     change_relays,
     echo,
     list_relay_uids,
     wait_until_old_relays_are_gone,
 )
+from tests.install.recorded_settings import succeed
 from tools.cluster import mcs_image
 from tools.cluster.commands import BARE
 from tools.cluster.fresh_clusters import FreshClusters
