@@ -102,8 +102,8 @@ class SocketConnection:
             self._sizer.release()
             self._readable = self._loop.create_future()
             if self._is_watched:
-                # uvloop silently stops watching a socket after it has reported a reset once. That
-                # report may have returned only the data that arrived before the reset.
+                # After a TCP reset, uvloop calls `_receive` only once. That call may have read
+                # earlier data and not the reset, so read again instead of waiting forever.
                 self._receive()
             else:
                 self._is_watched = True

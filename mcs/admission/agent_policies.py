@@ -239,7 +239,7 @@ def _build_token_policies(user: str) -> list[Json]:
 
 
 def _build_delegate_change_policy(namespace: str, user: str, keys: Keys) -> list[Json]:
-    """Build the policy that lets the agent debug only delegates, and also resize stand-ins."""
+    """Build the policy that limits which pods the agent may resize or debug."""
     stand_ins = quote_cel(format_stand_in_namespace(namespace))
     return _build_restriction(
         "mcs-agent-delegate-changes",

@@ -22,7 +22,7 @@ MAX_WINDOW_BYTES: Final = 12 * MIB
 _SEND_BUFFER_BYTES: Final = 16 * 1024
 # Received chunks below this size are joined, because each chunk has a memory overhead.
 _SMALL_CHUNK_BYTES: Final = 4096
-# A connection that has read fewer bytes needs no further credit.
+# Until a connection has read this many bytes, the initial credit is enough for its peer.
 _FIRST_GRANT_BYTES: Final = INITIAL_WINDOW_BYTES // 16
 _MAX_REFUSAL_BYTES: Final = 4096
 # A closed connection is reset after this time if the peer has neither finished writing nor taken
@@ -48,7 +48,7 @@ class TunnelConnection:
         tenant: The tenant whose share of the limits the connection uses.
     """
 
-    # Python accesses attributes much more slowly in an object that has over 30 of them in a dict.
+    # Without slots, attribute access is slower for an object with more than 30 attributes.
     __slots__ = (
         "_budget",
         "_clock",

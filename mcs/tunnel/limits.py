@@ -44,7 +44,7 @@ class BandwidthLimiter:
     """A bandwidth limit of `rate` bytes per second that allows a burst of `burst_s` seconds.
 
     Attributes:
-        may_be_exceeded: Whether the last `count` exceeded the limit. If not, no caller must wait.
+        may_be_exceeded: Whether the last `count` exceeded the limit. If not, waiting is needless.
     """
 
     def __init__(self, clock: Clock, rate: float, burst_s: float = BURST_S) -> None:

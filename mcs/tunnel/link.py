@@ -171,8 +171,8 @@ class ReliableLink:
         self._traffic.add(size_bytes, self.heard_s)
         self._total_traffic.add(size_bytes, self.heard_s)
         self._bytes_to_acknowledge += size_bytes
-        # Only a sender with a large window sends a large frame. Its acknowledgement can wait, and
-        # then usually shares a message with new credit.
+        # Acknowledge only every third large frame, to save NATS messages. The peer can keep
+        # sending, because its window has room for eight such frames.
         due_bytes = 3 * size_bytes if size_bytes > FRAME_BYTES * 2 // 3 else _ACKNOWLEDGE_BYTES
         self.is_frame_due |= self._bytes_to_acknowledge >= due_bytes
         return frame.records

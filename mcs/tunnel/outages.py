@@ -26,7 +26,7 @@ class FramePublisher:
 
     @property
     def may_be_restarting(self) -> bool:
-        """Whether an outage began so recently that the peers may still be reconnecting."""
+        """Whether this process lost its connection to NATS less than `NATS_RESTART_S` ago."""
         return self._clock.monotonic() - self._disconnected_s < NATS_RESTART_S
 
     async def publish(self, subject: str, frame: bytes) -> None:

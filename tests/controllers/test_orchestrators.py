@@ -71,7 +71,7 @@ asyncio.run(main())
 
 
 def build_spec(tool, script, *folders, **variables):
-    """Build a pod spec with the tool's virtualenv and ServiceAccount, and its files in /app."""
+    """Build a pod spec that runs a script with Dagster or Prefect installed."""
     container = build_container(
         script,
         env=[{"name": name, "value": value} for name, value in variables.items()],
@@ -90,7 +90,7 @@ def build_spec(tool, script, *folders, **variables):
 
 
 async def start_server(federation, tool, files, spec, port):
-    """Create the tool's account and ConfigMap, and start the Service `TOOL-server`."""
+    """Start a server pod with a Service, a ServiceAccount and a ConfigMap that holds `files`."""
     pod = build_object("Pod", name := f"{tool}-server", spec=spec)
     pod["metadata"]["labels"] = {"app": name}
     spec["containers"][0]["readinessProbe"] = {"tcpSocket": {"port": port}, "periodSeconds": 2}

@@ -1,4 +1,4 @@
-"""Maintenance of an installed mcs fails no request of a steady load.
+"""No HTTP request fails while mcs is upgraded, is drained or has no agents.
 
 The tests build on each other. `tests/containers/test_agent_outages.py` has a short form for CI.
 """
@@ -117,7 +117,7 @@ async def test_another_namespace_at_the_connection_limit(clusters, load):
                     stack.callback(writer.close)
                     accepted += await echo(reader, writer)
 
-    # The namespace gets 80 % of each of the two replicas.
+    # Each of the two relay replicas gives one namespace up to 40 of its 50 connections.
     assert 50 < accepted <= 80
 
 

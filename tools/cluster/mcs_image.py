@@ -34,7 +34,7 @@ def write_layer(path: Path, tree: Path = _ROOT) -> Path:
     """Write the image layer as a tar file of about 180 MB, and return its path.
 
     Args:
-        path: The file to write. Its stem is the name of the image, and also starts mcs.
+        path: The file to write. For `NAME.tar`, the program `/bin/NAME` also starts mcs.
         tree: The source tree with the version of mcs.
     """
     files = dict(_list_files(tree))

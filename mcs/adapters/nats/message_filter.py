@@ -21,7 +21,8 @@ _logger = logging.getLogger(__name__)
 _LINE_END: Final = b"\r\n"
 # The buffer has room for the largest message so far, and for this many further bytes.
 _SPARE_BYTES: Final = 32 * 1024
-# A TLS layer holds back an incomplete record of up to 17 KiB. An HTTPS proxy adds a second layer.
+# The TLS library may already have read this many bytes from the socket without delivering them.
+# It buffers one incomplete record of up to 17 KiB, or two records behind an HTTPS proxy.
 _HELD_BACK_BYTES: Final = 2 * 17 * 1024
 
 
