@@ -125,7 +125,6 @@ sim: $(VENV)/ready
 
 seeds: $(VENV)/ready
 	$(BIN)/python -m tests.defects.detection "$(DEFECT)"
-	$(BIN)/python -m tests.defects.page
 
 parts: $(VENV)/ready
 	$(BIN)/python -m tools.installation.requirements

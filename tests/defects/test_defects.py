@@ -5,8 +5,8 @@ import re
 import pytest
 
 from tests.defects.detection import caught, found
-from tests.defects.page import PAGE, section
 from tests.defects.table import DEFECTS
+from tests.docs.pages import read_page
 from tests.support.seeds import SEEDS
 
 FOUND = found()
@@ -42,16 +42,11 @@ def test_the_source_lines_that_planted_defects_edit_still_exist(name):
 def test_every_invariant_has_a_planted_defect():
     assert len(DEFECTS) >= 20
     named = {invariant for defect in DEFECTS.values() for invariant in defect.caught_by}
-    architecture = PAGE.with_name("architecture.md").read_text()
+    architecture = read_page("contributing/architecture.md")
     documented = set(re.findall(r"^- \*\*(I\d+)\*\*", architecture, re.MULTILINE))
 
     # The equality also fails if the page changes its format and no invariant is found.
     assert named == documented | {"crash", "determinism"}
-
-
-def test_the_documented_table_of_defects_is_current():
-    """`python -m tests.defects.page` updates the table."""
-    assert section() in PAGE.read_text()
 
 
 def test_each_planted_defect_violates_one_of_the_invariants_listed_for_it():

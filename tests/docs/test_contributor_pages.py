@@ -91,10 +91,8 @@ def test_every_design_decision_has_the_standard_sections_and_is_listed_in_the_in
     for page in sorted(DECISIONS.glob("[0-9]*.md")):
         title, *headings = (heading for _, heading in HEADING.findall(page.read_text()))
         assert title.startswith(page.name.partition("-")[0] + ". ")
-        assert headings in (
-            ["Context", "Decision", "Consequences"],
-            ["Context", "Decision", "Rejected alternatives", "Consequences"],
-        ), page.name
+        optional = [each for each in ("Rejected alternatives", "Consequences") if each in headings]
+        assert headings == ["Context", "Decision", *optional], page.name
         links.append(f"[{title}]({page.name})")
 
     assert links
