@@ -1,6 +1,6 @@
 """Readers for the public traces on which `bench.fleets` and `bench.forecasts` measure mcs.
 
-The files are not part of this repository. docs/reference/gpu-traces.md names their publishers and
+The files are not part of this repository. docs/reference/performance.md names their publishers and
 says where to get them. All nodes have 8 GPUs, and a larger job is a gang of whole nodes.
 """
 

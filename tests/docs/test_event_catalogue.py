@@ -48,12 +48,17 @@ PARTS = [
 
 
 def fields(struct):
-    return [field.encode_name for field in msgspec.structs.fields(struct)]
+    return sorted(field.encode_name for field in msgspec.structs.fields(struct))
 
 
 def documented(text):
-    """Return the field names in the first column, where one row may list several."""
-    return [code(name) for row in table(text) for name in row[0].split(", ")]
+    """Return the fields in the first column of a section's table, and its common fields."""
+    names = [code(name) for row in table(text) for name in row[0].split(", ")]
+    if line := re.search(r"(?m)^Common fields: (.+)\.$", text):
+        common = [code(name) for name in line[1].split(", ")]
+        assert set(common) <= set(documented(sections(PAGE)["Common fields"]))
+        names += common
+    return sorted(names)
 
 
 def titles():

@@ -3,22 +3,14 @@
 import numpy as np
 
 from mcs.decisions.policies.candidates import Candidates
-from mcs.decisions.policies.registry import ARGUED, FORMS, PLAIN
+from mcs.decisions.policies.registry import FORMS
 from tests.docs.pages import blocks, code, sections, table
 
-PAGE = "administration/policies.md"
 
+def test_every_policy_is_documented_with_the_scale_of_its_score():
+    rows = table(sections("reference/scheduling-rules.md", level=2)["Placement policies"])
 
-def test_every_policy_is_in_the_table_of_policies():
-    rows = table(sections(PAGE, level=2)["Choose a policy"])
-
-    assert sorted(code(row[0]) for row in rows) == sorted(FORMS)
-
-
-def test_the_scale_of_every_policys_score_is_documented():
-    rows = table(sections(PAGE, level=2)["How a blend scores clusters"])
-
-    assert {code(word) for row in rows for word in row[0].split(", ")} == {*PLAIN, *ARGUED}
+    assert sorted(code(name) for name, _, scale in rows if scale) == sorted(FORMS)
 
 
 def test_the_documented_example_policy_works_as_described():
