@@ -12,4 +12,9 @@ Modules:
     exchange, port_forward: Long-lived connections for logs, exec and port forwarding.
     decoding, watch: Decoding of responses into structs, and of watch streams into events.
     errors: Translation of HTTP and connection errors into the exceptions of mcs.
+    deferred_imports: Deferred loading of the library's classes that mcs does not use.
 """
+
+from mcs.adapters.kubernetes.deferred_imports import defer_generated_classes
+
+defer_generated_classes()

@@ -22,6 +22,7 @@ _RESOLVED_TAGS: Final = {
 
 class _Context(msgspec.Struct):
     namespace: str | None = None
+    cluster: str | None = None
 
 
 class _NamedContext(msgspec.Struct):
@@ -43,7 +44,17 @@ def find_context_namespace(kubeconfig: str = "", context: str = "") -> str:
         kubeconfig: The files to read. The default is `KUBECONFIG`, or else `~/.kube/config`.
         context: The name of the context. The default is the current context.
     """
-    namespaces: dict[str, str | None] = {}
+    return _find_context(kubeconfig, context)[1].namespace or ""
+
+
+def find_current_context() -> tuple[str, str]:
+    """Return the names of the current context and of its cluster entry, or empty strings."""
+    name, context = _find_context("", "")
+    return name, context.cluster or ""
+
+
+def _find_context(kubeconfig: str, context: str) -> tuple[str, _Context]:
+    contexts: dict[str, _Context | None] = {}
     for file in list_kubeconfig_files(kubeconfig):
         try:
             config = msgspec.convert(read_kubeconfig_file(file), _Contexts)
@@ -53,8 +64,8 @@ def find_context_namespace(kubeconfig: str = "", context: str = "") -> str:
         # name, use the value from the first file, as kubectl does.
         context = context or config.current_context or ""
         for entry in config.contexts or ():
-            namespaces.setdefault(entry.name, entry.context.namespace if entry.context else None)
-    return namespaces.get(context) or ""
+            contexts.setdefault(entry.name, entry.context)
+    return context, contexts.get(context) or _Context()
 
 
 def list_kubeconfig_files(kubeconfig: str = "") -> list[Path]:
