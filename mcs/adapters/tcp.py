@@ -283,7 +283,7 @@ class SystemTcpNetwork:
     ) -> AsyncIterator[int]:
         """Accept connections while the context is open. See `mcs.ports.TcpNetwork.listen`."""
         try:
-            listener = open_listener(self._bind_address, port)
+            listener = open_listener(self._bind_address, port, is_proxy=True)
         except (OSError, OverflowError) as error:
             raise BadSettings(f"cannot listen on port {port}: {error}") from error
         loop = asyncio.get_running_loop()
@@ -313,8 +313,6 @@ class SystemTcpNetwork:
 
         with listener:
             listener.setblocking(False)
-            # Accepted sockets inherit the options.
-            _set_options(listener)
             watch()
             try:
                 yield listener.getsockname()[1]
@@ -344,19 +342,31 @@ async def serve_client(
         await connection.close()
 
 
-def open_listener(address: str, port: int) -> socket.socket:
+def open_listener(address: str, port: int, *, is_proxy: bool = False) -> socket.socket:
     """Return a listening socket. An empty `address` means all IPv4 and IPv6 addresses.
+
+    With `is_proxy`, accepted sockets have the options that `SocketConnection` needs.
 
     Raises:
         OSError: The address or the port is unavailable.
     """
     is_dual = not address and socket.has_dualstack_ipv6()
     family = socket.AF_INET6 if is_dual or ":" in address else socket.AF_INET
-    listener = socket.create_server(
-        (address, port), family=family, backlog=_BACKLOG, dualstack_ipv6=is_dual
-    )
-    # Accepted connections inherit this option. asyncio sets it only for its own listeners.
-    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    listener = socket.socket(family)
+    try:
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if family == socket.AF_INET6:
+            listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, not is_dual)
+        # A connection inherits the options during its handshake, so set them before `listen`.
+        # asyncio sets TCP_NODELAY only for its own listeners.
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if is_proxy:
+            _set_options(listener)
+        listener.bind((address, port))
+        listener.listen(_BACKLOG)
+    except BaseException:
+        listener.close()
+        raise
     return listener
 
 

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import random
+import socket
 import sys
 
 import pytest
@@ -190,3 +191,20 @@ async def test_a_listener_can_close_its_port_and_keep_its_connections(network):
     assert await client.read() == b"after"
     await client.close()
     await asyncio.gather(*handlers)
+
+
+async def test_a_client_that_connects_as_the_port_opens_can_be_reset(monkeypatch):
+    listen = socket.socket.listen
+
+    def listen_and_connect(listener, backlog):
+        listen(listener, backlog)
+        client.connect(listener.getsockname())
+
+    async def abort(connection, _address):
+        connection.abort()
+
+    monkeypatch.setattr(socket.socket, "listen", listen_and_connect)
+    with socket.socket() as client:
+        async with SystemTcpNetwork(HOST).listen(0, abort):
+            with pytest.raises(ConnectionResetError):
+                await asyncio.to_thread(client.recv, 1)
