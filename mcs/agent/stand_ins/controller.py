@@ -112,6 +112,8 @@ class StandInController:
         # Whether each target runs a relay, according to its last heartbeat.
         self._has_relay: dict[str, bool] = {}
         self._progress: dict[str, _Progress] = {}
+        # For each proxy, the stand-in whose resize was refused, and the time of the next attempt.
+        self._refused_resizes: dict[str, tuple[str, float]] = {}
         self._queue = WorkQueue(self._reconcile, context.clock, name="stand-ins", workers=WORKERS)
         if self._image:
             context.pods.add_event_handler(self._on_pod)
@@ -239,6 +241,7 @@ class StandInController:
         target = _get_target(proxy) if proxy and not get_phase(proxy).ended else ""
         if proxy is None or not target or not self.needs_stand_in(proxy, target):
             self._progress.pop(uid, None)
+            self._refused_resizes.pop(uid, None)
             for stand_in in existing:
                 await self._delete(stand_in)
             return None
@@ -352,6 +355,10 @@ class StandInController:
         The kubelet defers the resize until the node has room. kube-scheduler counts the new request
         at once, so no waiting pod takes that room.
         """
+        now_s = self._context.clock.monotonic()
+        refused_uid, retry_s = self._refused_resizes.get(stand_in.proxy, ("", 0.0))
+        if refused_uid == stand_in.uid and now_s < retry_s:
+            return
         try:
             await self._context.cluster.patch(
                 PODS,
@@ -362,6 +369,7 @@ class StandInController:
                 type=Patch.STRATEGIC,
             )
         except (Forbidden, Invalid, NotFound, Conflict) as error:
+            self._refused_resizes[stand_in.proxy] = stand_in.uid, now_s + RESIZE_RETRY_S
             _logger.info(
                 "stand-in %s keeps running without a CPU request: %s", stand_in.name, error
             )

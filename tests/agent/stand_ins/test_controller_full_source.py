@@ -111,6 +111,9 @@ async def test_a_stand_in_without_requests_is_resized_once_it_runs(refusals):
 
         name = await source.start_stand_in()
         assert await show(proxy) == ("Running", "10.1.0.1", None)
+        for ready in "False", "True":
+            await source.start_stand_in(ready=ready)
+        assert len(resizes) == 1
         await asyncio.sleep(4 * RESIZE_RETRY_S)
 
         [container] = (await source.pod(name, NAMESPACE)).spec.containers
