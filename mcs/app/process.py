@@ -18,6 +18,8 @@ from mcs.adapters.process.lifecycle import configure_logging, run_until_signalle
 if TYPE_CHECKING:
     from mcs.adapters.nats.event_log import JetStream
 
+LoopRunner = Callable[[Coroutine[Any, Any, None]], None]
+
 
 class ProcessSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The logging and metrics settings of a process.
@@ -38,6 +40,7 @@ def run_process(
     process: ProcessSettings,
     component: str,
     cluster: str = "",
+    run_loop: LoopRunner = asyncio.run,
 ) -> None:
     """Configure logging, and run a coroutine in a new event loop.
 
@@ -47,14 +50,7 @@ def run_process(
     configure_logging(
         form=process.log_format, level=process.log_level, component=component, cluster=cluster
     )
-    if component == "relay":
-        import uvloop
-
-        # With the standard event loop, nearly half of the function calls for a new connection are
-        # those of the loop itself.
-        uvloop.run(run_until_signalled(work))
-    else:
-        asyncio.run(run_until_signalled(work))
+    run_loop(run_until_signalled(work))
 
 
 async def serve_metrics(

@@ -19,7 +19,6 @@ from mcs.commands.cli_support.processes import (
     cluster_name_option,
     domain_option,
     kubeconfig_and_role_options,
-    run_until_stopped,
     to_process_settings,
     to_relay_settings,
 )
@@ -64,6 +63,9 @@ def relay(**options: Any) -> None:
     both clusters. Clients in the source cluster reach remote pods in the same way. You can run
     several replicas, and all of them serve connections.
     """
+    import uvloop
+
+    from mcs.app.process import run_process
     from mcs.app.relay import run_relay
     from mcs.names import parse_cluster_name
 
@@ -76,4 +78,6 @@ def relay(**options: Any) -> None:
         kubeconfig=options["kubeconfig"],
         context=options["context"],
     )
-    run_until_stopped("relay", options, work, options["cluster"])
+    # With the standard event loop, nearly half of the function calls for a new connection are those
+    # of the loop itself.
+    run_process(work, to_process_settings(options), "relay", options["cluster"], uvloop.run)
