@@ -53,17 +53,30 @@ _ELECT_PATH, _CLUSTERNAME_PATH = (
     "/metadata/annotations/" + key.replace("/", "~1")
     for key in (Keys().elect_annotation, Keys().clustername_annotation)
 )
-_ELECT_POLICY = f"""
+
+
+def _format_mutating_policy(resource: str, rules: str) -> str:
+    """Return a policy and its binding, which change new objects in the test namespaces."""
+    return f"""
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingAdmissionPolicyBinding
+metadata: {{name: {resource}}}
+spec: {{policyName: {resource}}}
+---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
-metadata: {{name: elect}}
+metadata: {{name: {resource}}}
 spec:
   failurePolicy: Fail
   reinvocationPolicy: Never
   matchConstraints:
     namespaceSelector: {{matchLabels: {{{_ELECT_LABEL}: "true"}}}}
     resourceRules:
-    - {{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}}
+    - {{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [{resource}]}}
+{rules}"""
+
+
+_POD_RULES = f"""
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -72,24 +85,9 @@ spec:
           [JSONPatch{{op: "add", path: "/metadata/annotations", value: {{}}}}]) + [
         JSONPatch{{op: "add", path: "{_ELECT_PATH}", value: ""}},
         JSONPatch{{op: "add", path: "{_CLUSTERNAME_PATH}", value: "{TARGET}"}}]
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: MutatingAdmissionPolicyBinding
-metadata: {{name: elect}}
-spec: {{policyName: elect}}
 """
 # The label of a namespace does not open a Service without a selector.
-_SERVICE_POLICY = f"""
-apiVersion: admissionregistration.k8s.io/v1
-kind: MutatingAdmissionPolicy
-metadata: {{name: open}}
-spec:
-  failurePolicy: Fail
-  reinvocationPolicy: Never
-  matchConstraints:
-    namespaceSelector: {{matchLabels: {{{_ELECT_LABEL}: "true"}}}}
-    resourceRules:
-    - {{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [services]}}
+_SERVICE_RULES = f"""
   matchConditions:
   - name: manual-endpoints
     expression: "!has(object.spec.selector) && object.spec.type != 'ExternalName'"
@@ -98,11 +96,6 @@ spec:
     applyConfiguration:
       expression: >-
         Object{{metadata: Object.metadata{{labels: {{"{TARGET_LABELS}{TARGET}": "enabled"}}}}}}
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: MutatingAdmissionPolicyBinding
-metadata: {{name: open}}
-spec: {{policyName: open}}
 """
 # The source enforces the Pod Security level that each test sets on its namespace.
 _TENANCY_POLICY = f"""
@@ -138,7 +131,9 @@ class ConformanceFederation(Federation):
     """A source and a target with relays, in which pods can reach nothing outside their cluster."""
 
     def __init__(self) -> None:
-        options, self._policies = _OPTIONS, f"{_ELECT_POLICY}---{_SERVICE_POLICY}"
+        options = _OPTIONS
+        rules = {"pods": _POD_RULES, "services": _SERVICE_RULES}
+        self._policies = "---".join(_format_mutating_policy(*each) for each in rules.items())
         if parts.get_kubernetes_minor() < (1, 36):
             options = replace(_OPTIONS, flags={"apiserver": _BETA_POLICY_FLAGS})
             self._policies = self._policies.replace("k8s.io/v1\n", "k8s.io/v1beta1\n")
