@@ -2,10 +2,12 @@
 
 import asyncio
 import socket
+import ssl
 from contextlib import asynccontextmanager
 
 import pytest
 
+from mcs.adapters.nats import transports
 from mcs.adapters.nats.event_log import connect
 from mcs.errors import BadSettings, Unavailable
 from tests.proxy import Proxy
@@ -160,3 +162,32 @@ async def test_a_silent_server_is_reported_with_a_reason(members):
         pytest.raises(Unavailable, match=r"\(no response\)"),
     ):
         await exchange(f"tls://127.0.0.1:{silent.getsockname()[1]}", members, 3)
+
+
+@pytest.mark.usefixtures("each_event_loop")
+@pytest.mark.parametrize("scheme", ["http", "https"])
+async def test_a_large_message_arrives_without_waiting_for_further_data(
+    tmp_path, members, monkeypatch, scheme
+):
+    """The client lets the kernel collect a large message, of which TLS may already hold a part."""
+    files, proxy, received = members.configuration()["tls"], Proxy(), asyncio.Queue()
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(files["cert_file"], files["key_file"])
+    monkeypatch.setenv("SSL_CERT_FILE", files["ca_file"])
+    async with (
+        proxy.http(tls if scheme == "https" else None),
+        serve(tmp_path, members) as (_, proxy.target),
+    ):
+        monkeypatch.setenv("HTTPS_PROXY", f"{scheme}://127.0.0.1:{proxy.port}")
+        # uvloop has its own resolver, so use the proxy for a closed port instead of for a name.
+        route, closed = transports.find_network_proxy("https://hidden.test"), reserve_port()
+        monkeypatch.setattr(transports, "find_network_proxy", lambda _: route)
+        url = f"tls://127.0.0.1:{closed.port}"
+        log = await connect(url, credentials=members.credentials, timeout_s=30)
+        closed.release()
+        await log.subscribe("mcs.ctl.a.b.frames", lambda _, data: received.put_nowait(len(data)))
+        for size in range(1, 800_000, 19_001):
+            await log.publish("mcs.ctl.a.b.frames", bytes(size))
+            async with asyncio.timeout(30):
+                assert await received.get() == size
+        await log.close()
