@@ -1,7 +1,7 @@
 """Settings of the agent and scheduler processes, as frozen structs that the command line fills.
 
 The suffix of a field's name gives its unit. Placement rules are not settings. They belong to the
-policy, which is recorded in the log (see `mcs.events.decisions`). Each setting is explained in
+policy, which is recorded in the log (see `mcs.events.decisions`). What users can set is listed in
 `docs/reference/settings.md`.
 """
 

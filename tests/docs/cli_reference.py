@@ -2,17 +2,18 @@
 
 import inspect
 import re
+from collections import Counter
 
 import click
 
-from mcs.cli import mcs_group
+from mcs.cli import HIDDEN_COMMANDS, mcs_group
 from mcs.commands.cli_support.options import (
     ENVIRONMENT_NOTE,
     nats_options,
     process_options,
     reading_options,
 )
-from tests.docs.pages import DOCS, slug
+from tests.docs.pages import DOCS, code, read_page, slug, table
 
 PAGE = DOCS / "reference" / "cli.md"
 
@@ -21,14 +22,14 @@ HEAD = """\
 
 <!-- Do not edit this page. To regenerate it, see docs/contributing/documentation.md. -->
 
-This page lists all commands and options of `mcs`, including a few options that `--help` omits.
-Every command also accepts `--help` or `-h`, and `mcs --version` prints the version.
+This page lists the commands and options of `mcs`, except the [older forms](older-forms.md).
+For examples, run `mcs help COMMAND`.
 """
 
 VARIABLES = """\
 ## Environment variables
 
-You can set almost every option with an environment variable.
+You can set an option with an environment variable, unless this page marks the option with †.
 To get the variable's name, write the option in upper case with underscores, and prefix `MCS_`.
 For example, `MCS_NATS_DIR` sets `--nats-dir`, and `MCS_LOST_AFTER` sets `--lost-after`.
 
@@ -38,8 +39,6 @@ For example, `MCS_NATS_DIR` sets `--nats-dir`, and `MCS_LOST_AFTER` sets `--lost
 `MCS_LABEL="price=3 country=de"`.
 - A variable applies to every command that has the option. For example, `MCS_NAMESPACE` affects \
 both `mcs check` and `mcs ask`.
-
-The following options have no variable:
 """
 
 EXIT_CODES = {
@@ -77,7 +76,10 @@ SHARED = {
     "Process options": (process_options, "Commands that run as a server accept these options."),
 }
 
-# The options that `--help` omits have no help text in the code.
+# These subcommands of a hidden command have no replacement.
+CURRENT_SUBCOMMANDS = {("manifests", "argo"), ("manifests", "kueue")}
+
+# The current options that `--help` omits. Every other hidden option is an older form.
 HIDDEN = {
     "--kustomize": "Not supported. Pipe the output of `kubectl kustomize` into `mcs ask -f -`.",
     "--nats-creds": "NATS credentials file with a user JWT and its seed.",
@@ -112,15 +114,53 @@ def walk(command, path=("mcs",)):
             yield from walk(command.get_command(context, name), (*path, name))
 
 
+def read_settings():
+    """Return the value, the option and the default of each row on the page of settings."""
+    rows = table(read_page("reference/settings.md"))
+    return [[code(cell) for cell in row[:3]] for row in rows if row[1].startswith("`--")]
+
+
+def list_current_commands():
+    """Return the path and the command of every runnable command that is not an older form."""
+    return [
+        (path, command)
+        for path, command in walk(mcs_group)
+        if not isinstance(command, click.Group)
+        and (path[1] not in HIDDEN_COMMANDS or path[1:] in CURRENT_SUBCOMMANDS)
+    ]
+
+
+def list_current_options(command):
+    return [each for each in list_options(command) if not each.hidden or each.opts[0] in HIDDEN]
+
+
+def find_common_options(shared):
+    """Return the description that most commands give to an option, if several commands do."""
+    counts = Counter(
+        (option.opts[0], render_row(option, mark=""))
+        for _, command in list_current_commands()
+        for option in list_current_options(command)
+        if render_row(option) not in shared
+    )
+    common = {}
+    for (name, row), count in counts.most_common():
+        if count > 1 and name not in {option for _, option, _ in read_settings()}:
+            common.setdefault(name, row)
+    return sorted(common.values())
+
+
 def render_page():
     """Return the text of the page."""
-    parts, shared = [HEAD, render_exit_codes(), render_variables()], {}
+    parts, shared = [HEAD, render_exit_codes(), VARIABLES], {}
     for title, (decorator, introduction) in SHARED.items():
-        rows = [render_row(each) for each in list_options(click.command(decorator(lambda: None)))]
+        rows = map(render_row, list_current_options(click.command(decorator(lambda: None))))
         own = [each for each in rows if each not in shared]
         shared |= dict.fromkeys(own, title)
         parts.append("\n".join([f"## {title}", "", introduction, "", *render_table(own)]))
-    parts += [render_command(path, command, shared) for path, command in walk(mcs_group)]
+    common = find_common_options(shared)
+    introduction = "These descriptions apply wherever a command only names the option."
+    parts.append("\n".join(["## Common options", "", introduction, "", *render_table(common)]))
+    parts += [render_command(*each, shared, common) for each in list_current_commands()]
     return "\n".join(parts).rstrip() + "\n"
 
 
@@ -131,41 +171,37 @@ def render_exit_codes():
     )
 
 
-def render_variables():
-    without_variable = [
-        f"`{' '.join(path)} {option.opts[0]}`"
-        for path, command in walk(mcs_group)
-        for option in list_options(command)
-        if not option.envvar
-    ]
-    return f"{VARIABLES}{', '.join(without_variable)}.\n"
-
-
-def render_command(path, command, shared):
+def render_command(path, command, shared, common):
     """Return the section of one command.
 
     Args:
         path: The words that call the command.
         command: The command.
         shared: The title of the section that lists each shared option, by the option's table row.
+        common: The rows of the table of common options.
     """
     usage = " ".join([*path, *command.collect_usage_pieces(click.Context(command))])
     lines = [f"## {' '.join(path)}", ""]
     for paragraph in split_paragraphs(inspect.cleandoc(command.help or "")):
         lines += [to_markdown(paragraph), ""]
     lines += [f"Usage: `{usage}`", ""]
-    rows = [render_row(each) for each in list_options(command)]
-    lines += render_table([each for each in rows if each not in shared])
-    if titles := dict.fromkeys(shared[each] for each in rows if each in shared):
-        *others, last = (f"the [{name_in_sentence(each)}](#{slug(each)})" for each in titles)
-        listed = f"{', '.join(others)} and {last}" if others else last
-        lines += [f"This command accepts {listed}.", ""]
+    settings = {option for value, option, _ in read_settings() if value.startswith(f"{path[1]}.")}
+    rows, names, links = [], [], []
+    for option in list_current_options(command):
+        row = render_row(option)
+        if option.opts[0] in settings:
+            links.append("[settings](settings.md)")
+        elif row in shared:
+            links.append(f"[{name_in_sentence(shared[row])}](#{slug(shared[row])})")
+        elif render_row(option, mark="") in common:
+            names.append(f"[`{option.opts[0]}`](#common-options){'' if option.envvar else '†'}")
+        else:
+            rows.append(row)
+    lines += render_table(rows)
+    if names or links:
+        lines += [f"Shared options: {', '.join(dict.fromkeys(names + links))}.", ""]
     for paragraph in split_paragraphs(command.epilog or ""):
-        first, *rest = paragraph.split("\n")
-        if first == "Examples:":
-            examples = (line[2:].rstrip() for line in rest)
-            lines += [first, "", "```text", *examples, "```", ""]
-        elif first != ENVIRONMENT_NOTE:
+        if not paragraph.startswith(("Examples:", ENVIRONMENT_NOTE)):
             lines += [to_markdown(paragraph), ""]
     return "\n".join(lines)
 
@@ -190,10 +226,11 @@ def to_markdown(text):
 
 
 def render_table(rows):
-    return ["| Option | Default | Description |", "|---|---|---|", *rows, ""] if rows else []
+    return ["| Option | Description |", "|---|---|", *rows, ""] if rows else []
 
 
-def render_row(option):
+def render_row(option, mark="†"):
+    """Return an option's table row, with `mark` if the option has no environment variable."""
     names = ", ".join(f"`{name}`" for name in (*option.opts, *option.secondary_opts))
     text = HIDDEN[option.opts[0]] if option.hidden else option.help
     if isinstance(option.type, click.Choice):
@@ -201,12 +238,14 @@ def render_row(option):
         text += f" The value is {', '.join(others)} or {last}."
     elif option.metavar and not option.is_flag:
         names += f" {option.metavar}"
-    return f"| {names} | {render_default(option)} | {to_markdown(text)} |"
+    if option.required:
+        text += " Required."
+    elif default := render_default(option):
+        text += f" Default: {default}."
+    return f"| {names}{'' if option.envvar else mark} | {to_markdown(text)} |"
 
 
 def render_default(option):
-    if option.required:
-        return "Required"
     if isinstance(option.show_default, str):
         return option.show_default
     default = option.get_default(click.Context(click.Command("x")), call=False)

@@ -23,6 +23,7 @@ LATER = {
     "mcs status --at",
     "mcs status --cluster",
     "mcs get --cluster",
+    "mcs replay --cluster",
     "mcs log --until",
     "mcs usage --cluster",
     "mcs estimate --pool",
@@ -47,7 +48,8 @@ def test_the_reference_matches_the_command_definitions():
     )
 
 
-def test_the_reference_describes_exactly_the_options_that_the_help_omits():
+def test_the_reference_has_its_own_text_only_for_options_that_the_help_omits():
+    """`test_older_forms.py` requires every other hidden option to be listed as an older form."""
     hidden = {
         option.opts[0]
         for _, command in cli_reference.walk(mcs_group)
@@ -55,7 +57,7 @@ def test_the_reference_describes_exactly_the_options_that_the_help_omits():
         if option.hidden
     }
 
-    assert set(cli_reference.HIDDEN) == hidden
+    assert set(cli_reference.HIDDEN) <= hidden
 
 
 def test_the_reference_lists_every_exit_code():

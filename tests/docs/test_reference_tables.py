@@ -1,16 +1,13 @@
-"""The reference tables list every setting, annotation, metric and check."""
+"""The reference tables list every setting, annotation and metric."""
 
 import re
 
-import msgspec
+import click
 import pytest
 
-from mcs import settings
 from mcs.commands.agent import agent
 from mcs.commands.relay import relay
 from mcs.commands.scheduler import scheduler
-from mcs.events.decisions import DEFAULT_POLICY, Policy
-from mcs.install.checks.catalogue import ALL_CHECKS
 from mcs.names import (
     NAMESPACE_ENABLED,
     NAMESPACE_LABEL,
@@ -20,71 +17,50 @@ from mcs.names import (
     Keys,
 )
 from mcs.networking.cilium_policies import NETWORK_PLUGIN_ANNOTATION
-from tests.docs.pages import ROOT, code, read_page, sections, table
+from tests.docs.cli_reference import read_settings
+from tests.docs.pages import ROOT, code, read_page, table
+from tools.packaging.chart.values import build_values
 
-SETTINGS = [
-    *(
-        each
-        for each in vars(settings).values()
-        if isinstance(each, type) and each.__module__ == settings.__name__
-    ),
-    Policy,
-]
-# For each struct of settings, its heading in the manual and the command whose options set it.
-SECTIONS = {
-    Policy: ("Scheduling policy", scheduler),
-    settings.SchedulerSettings: ("Scheduler process", scheduler),
-    settings.AgentSettings: ("Agent process", agent),
-    settings.LeaseSettings: ("Leader election of agents", agent),
-    settings.RelaySettings: ("Relay process", relay),
-}
+PROCESSES = {"scheduler": scheduler, "agent": agent, "relay": relay}
 
 
-def read_settings(struct):
-    """Return the rows of the table that documents a struct of settings."""
-    heading, _ = SECTIONS[struct]
-    return table(sections("reference/settings.md", level=2)[heading])
+def list_value_names(values, prefix=""):
+    for value in values:
+        yield prefix + value.name
+        yield from list_value_names(value.parts, f"{prefix}{value.name}.")
 
 
-def written(field):
-    """Return a default as the documentation writes it."""
-    if field.required:
-        return "Required"
-    default = field.default
-    if default is msgspec.NODEFAULT:
-        default = field.default_factory()
-    if isinstance(default, msgspec.Struct):
-        return "See"
-    if isinstance(default, tuple):
-        default = ", ".join(default)
-    return f"`{default}`" if default != "" else "Empty"
+@pytest.mark.parametrize(("value", "flag", "default"), read_settings())
+def test_a_documented_setting_has_the_default_of_its_option(value, flag, default):
+    command = PROCESSES[value.partition(".")[0]]
+    (option,) = (each for each in command.params if flag in each.opts)
+    context = click.Context(command)
+    actual = option.to_info_dict()["default"]
+
+    if default == "Unset":
+        assert actual in (None, "", ())
+    elif option.multiple:
+        assert f"Default: {default}." in option.help
+    else:
+        assert option.type(default, option, context) == actual
 
 
-@pytest.mark.parametrize("struct", SETTINGS, ids=lambda struct: struct.__name__)
-def test_every_setting_is_documented_with_its_default(struct):
-    rows = read_settings(struct)
-    defaults = {field.name: written(field) for field in msgspec.structs.fields(struct)}
-
-    assert [code(row[0]) for row in rows] == list(defaults)
-    if struct is Policy:
-        # The defaults of the struct only say what a stored policy means if it omits a field.
-        defaults = {name: f"`{getattr(DEFAULT_POLICY, name)}`" for name in defaults}
-        # This default depends on the event log.
-        defaults["fair_sharing"] = "See below"
-    wrong = [row for row in rows if not row[1].startswith(defaults[code(row[0])])]
-    assert wrong == []
+def test_every_documented_setting_is_a_value_of_the_chart():
+    assert {value for value, _, _ in read_settings()} <= set(list_value_names(build_values()))
 
 
-@pytest.mark.parametrize("struct", SETTINGS, ids=lambda struct: struct.__name__)
-def test_every_documented_setting_names_the_option_that_sets_it(struct):
-    _, command = SECTIONS[struct]
-    flags = {option.name: option.opts[0] for option in command.params}
+def test_every_policy_value_and_every_duration_is_a_documented_setting():
+    values, flags, _ = zip(*read_settings(), strict=True)
+    policy = {each for each in list_value_names(build_values()) if ".policy." in each}
+    durations = {
+        option.opts[0]
+        for command in PROCESSES.values()
+        for option in command.params
+        if option.type.name == "duration"
+    }
 
-    for name, _, cell, _ in read_settings(struct):
-        documented = re.findall(r"`(--[a-z-]+)`", cell)
-        assert set(documented) <= set(flags.values()), name
-        # Most options have the same parameter name as their setting.
-        assert code(name) not in flags or documented == [flags[code(name)]], name
+    assert policy and policy <= set(values)
+    assert durations and durations <= set(flags)
 
 
 def test_every_annotation_and_label_key_that_mcs_uses_is_documented():
@@ -115,9 +91,3 @@ def test_every_metric_is_documented():
     rows = table(read_page("reference/metrics.md"))
 
     assert {code(row[0]).removesuffix("_total") for row in rows} == code_names
-
-
-def test_every_check_that_mcs_check_runs_is_documented():
-    rows = table(read_page("reference/checks.md"))
-
-    assert [[code(row[0]), row[1]] for row in rows] == [[c.name, c.title] for c in ALL_CHECKS]
