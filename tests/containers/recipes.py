@@ -4,12 +4,25 @@ import yaml
 
 from tests.docs.pages import blocks, commands
 
-RECIPES = "workloads/recipes"
+RECIPES = {
+    "airflow": "recipes/workflows.md#airflow",
+    "argo": "recipes/workflows.md#argo-workflows",
+    "dask": "recipes/machine-learning.md#dask",
+    "github-runners": "recipes/ci.md#github-actions-runners",
+    "gitlab-runner": "recipes/ci.md#gitlab-runner",
+    "jobset": "recipes/machine-learning.md#jobset",
+    "jupyterhub": "recipes/machine-learning.md#jupyterhub",
+    "kuberay": "recipes/machine-learning.md#ray",
+    "spark": "recipes/machine-learning.md#spark",
+    "tekton": "recipes/ci.md#tekton",
+    "trainer": "recipes/machine-learning.md#kubeflow-trainer",
+    "copy-data": "volumes.md#copy-data-to-another-cluster",
+}
 
 
 def get_recipe_page(tool):
-    """Return the path of a tool's recipe below `docs`."""
-    return f"{RECIPES}/{tool}.md"
+    """Return the path below `docs` and the anchor of a tool's recipe."""
+    return f"workloads/{RECIPES[tool]}"
 
 
 def recipe(tool):

@@ -1,6 +1,6 @@
 """Workflows with Argo's real executor have the same result wherever their steps run.
 
-The first workflow is the example in docs/workloads/recipes/argo.md.
+The first workflow is the example in docs/workloads/recipes/workflows.md.
 """
 
 import asyncio

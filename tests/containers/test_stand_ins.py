@@ -44,7 +44,7 @@ from tools.cluster.controlplane import KubectlFailed, Options
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "kube-router")]
 
-PAGE = "workloads/reach-remote-pods.md"
+PAGE = "workloads/services.md"
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,7 @@ OURS = "multicluster.admiralty.io/"
 _BACKUP_LABEL = 'velero.io/exclude-from-backup="true"'
 ENDED = ("Succeeded", "Failed")
 STARTING = ("ContainerCreating", "PodInitializing")
-_SECTIONS = sections("workloads/remote-pods.md", level=2)
+_SECTIONS = sections("reference/pod-differences.md", level=2)
 _PATTERN = re.compile(r"`(\.[^`\s]+)`")
 # These sections of the manual list the fields that may differ in remote pods and in local pods.
 ELSEWHERE, AT_HOME = (
@@ -141,7 +141,7 @@ def without_status(shown):
 
 
 def unexpected(plain, elected, documented):
-    """Return the differences that docs/workloads/remote-pods.md does not list."""
+    """Return the differences that docs/reference/pod-differences.md does not list."""
     return {
         path: values
         for path, values in differences(plain, elected).items()

@@ -321,12 +321,10 @@ async def test_a_high_priority_pod_preempts_a_lower_priority_pod(federation, nam
     """The PriorityClass, the high-priority pod and the expected message come from the manual."""
     source, target = federation.planes["c1"], federation.planes["c2"]
     page = "workloads/priority-and-preemption.md"
-    priority_class, _, report = blocks(page, "yaml")
+    priority_class, report = blocks(page, "yaml")
     priority_class, report = yaml.safe_load(priority_class), yaml.safe_load(report)
     report["metadata"]["namespace"] = namespace
     report["spec"]["nodeSelector"] = {"gpu": ""}
-    # The message on the page describes pods that compete for CPUs instead of slots.
-    report["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "3"}}
     (message,) = blocks(page, "text")
     message = message.strip().replace("default/", f"{namespace}/")
     message = message.replace("kind-c2 node node-0", "c2 node gpu-0")

@@ -7,11 +7,13 @@ import asyncio
 from collections import Counter
 
 import pytest
+import yaml
 
 from tests.control_planes.extra_nodes import extra_nodes
+from tests.control_planes.pods import path, pod
 from tests.control_planes.replayed_log import nodes, replayed_log
 from tests.docs.federation_shell import FederationShell
-from tests.docs.pages import ROOT, read_page
+from tests.docs.pages import ROOT, blocks, read_page
 from tests.docs.walkthrough import follow
 from tests.support.manifests import made
 from tools.federation import Federation
@@ -26,7 +28,7 @@ GPU_NODE = {
     "extended": {"nvidia.com/gpu": "1"},
     "taints": [{"key": "nvidia.com/gpu", "value": "present", "effect": "NoSchedule"}],
 }
-KIND_NODE_NAMES = {"c1-control-plane": "node-0", "c2-control-plane": "node-0"}
+JOBS_PAGE, GANG_PAGE = "workloads/jobs-and-deployments.md", "workloads/gang-scheduling.md"
 DEVICE_API = "resource.k8s.io/v1"
 DEVICE_HEADING = "\n## Use dynamic resource allocation (DRA)\n"
 
@@ -62,7 +64,7 @@ def shell(federation, tmp_path):
 
     asyncio.run(wait_until_empty())
     yield FederationShell(federation, tmp_path)
-    asyncio.run(source.kubectl("delete", "jobs,deployments,pods", "--all"))
+    asyncio.run(source.kubectl("delete", "cronjobs,hpa,jobs,deployments,pods", "--all"))
 
 
 async def wait_for_running_pods(plane, prefix, count):
@@ -82,20 +84,70 @@ async def wait_for_running_pods(plane, prefix, count):
 
 async def test_the_example_job_and_deployment_run_in_both_clusters(federation, shell):
     source = federation.planes[SOURCE]
-    job, deployment = read_page("workloads/jobs-and-deployments.md").split("## Run a Deployment")
+    deployment, _, changes = read_page(f"{JOBS_PAGE}#run-a-deployment").partition("\n### ")
 
-    await follow(shell, job)
+    await follow(shell, read_page(f"{JOBS_PAGE}#run-a-job"))
     assert await wait_for_running_pods(source, "sample-job", 4) == {LOCAL_NODE: 2, VIRTUAL_NODE: 2}
 
-    await source.kubectl("create", "namespace", "snakemake")
     await follow(shell, deployment)
     assert await wait_for_running_pods(source, "worker", 2) == {LOCAL_NODE: 1, VIRTUAL_NODE: 1}
 
+    await follow(shell, changes)
+    await source.kubectl("rollout", "status", "deployment/worker")
+    await source.kubectl("create", "namespace", "snakemake")
+    await follow(shell, read_page(f"{JOBS_PAGE}#elect-all-pods-of-a-namespace"))
 
-async def test_the_example_gang_runs_in_one_cluster(federation, shell):
-    await follow(shell, read_page("workloads/gang-scheduling.md"))
+
+async def test_the_documented_cron_job_runs_remotely_if_its_source_is_full(federation, shell):
+    source = federation.planes[SOURCE]
+    await source.apply(pod("filler", namespace="default", cluster=SOURCE, cpu="4"))
+    await wait_for_running_pods(source, "filler", 1)
+
+    await follow(shell, read_page(f"{JOBS_PAGE}#run-a-cronjob"))
+
+    assert await wait_for_running_pods(source, "nightly-test", 1) == {VIRTUAL_NODE: 1}
+
+
+@pytest.mark.usefixtures("shell")
+async def test_the_example_gang_runs_in_one_cluster(federation):
+    await federation.planes[SOURCE].apply((ROOT / "examples/gang.yaml").read_text())
 
     assert len(await wait_for_running_pods(federation.planes[SOURCE], "training", 4)) == 1
+
+
+async def test_the_documented_training_job_runs_beside_a_copy_of_its_service(federation, shell):
+    source, target = federation.planes[SOURCE], federation.planes[TARGET]
+
+    async with extra_nodes(target, "gpu", 4, **GPU_NODE):
+        await follow(shell, read_page(GANG_PAGE))
+
+        assert await wait_for_running_pods(source, "training", 4) == {VIRTUAL_NODE: 4}
+        await target.api.wait(path("default", "training", "services"), lambda _: True)
+
+
+@pytest.mark.soak
+@pytest.mark.usefixtures("shell")
+async def test_the_documented_training_job_changes_clusters_after_a_spot_reclaim(federation):
+    source, target = federation.planes[SOURCE], federation.planes[TARGET]
+    manifest, retries, _ = blocks(GANG_PAGE, "yaml")
+    service, job = yaml.safe_load_all(manifest)
+    job["spec"] |= yaml.safe_load(retries)
+
+    async with extra_nodes(target, "gpu", 3, **GPU_NODE):
+        await target.add_nodes(1, prefix="spot", **GPU_NODE)
+        await source.apply([service, job])
+        await wait_for_running_pods(source, "training", 4)
+        async with extra_nodes(source, "spare", 4, **GPU_NODE):
+            await target.kubectl("delete", "node", "spot-0")
+
+            await eventually(
+                lambda: source.kubectl("get", "pods", "-o=jsonpath={.items[*].spec.nodeName}"),
+                accept=lambda names: names.count("spare-") == 4,
+                timeout_s=400,
+                interval_s=2,
+            )
+            status = (await source.api.get(path("default", "training", "jobs")))["status"]
+            assert "failed" not in status
 
 
 async def test_the_example_gpu_job_runs_on_any_gpu_unless_it_requires_a_model(federation, shell):
@@ -159,10 +211,25 @@ async def test_the_documented_high_priority_pod_preempts_a_pod_in_the_other_clus
     federation, shell
 ):
     source, target = federation.planes[SOURCE], federation.planes[TARGET]
-    steps, clean_up = read_page("workloads/priority-and-preemption.md").split("### 5. Clean up")
+    page = "workloads/priority-and-preemption.md"
+    await source.apply(blocks(page, "yaml")[0])
+    await source.apply(
+        [
+            pod(
+                "api",
+                namespace="default",
+                cluster=SOURCE,
+                cpu="3",
+                priorityClassName="high-priority",
+            ),
+            pod("batch", namespace="default", cluster=TARGET, cpu="3"),
+        ]
+    )
+    await wait_for_running_pods(source, "", 2)
 
-    await follow(shell, steps, KIND_NODE_NAMES)
+    await follow(shell, read_page(page))
 
+    await source.api.wait_gone(path("default", "batch"))
     assert await wait_for_running_pods(source, "api", 1) == {LOCAL_NODE: 1}
     assert await wait_for_running_pods(source, "report", 1) == {VIRTUAL_NODE: 1}
     assert (await source.kubectl("get", "pods", "-o=name")).split() == ["pod/api", "pod/report"]
@@ -170,8 +237,7 @@ async def test_the_documented_high_priority_pod_preempts_a_pod_in_the_other_clus
         "pod/kind-c1-default-report"
     ]
 
-    await follow(shell, clean_up)
+    await source.kubectl("delete", "pod", "api", "report")
 
     for plane in (source, target):
-        assert "high-priority" not in await plane.kubectl("get", "priorityclasses")
         assert not await plane.api.items("/api/v1/namespaces/default/pods")

@@ -1,4 +1,4 @@
-"""docs/workloads/recipes/spark.md with the real Spark: pi, computed in another cluster."""
+"""The Spark recipe of the manual with the real Spark: pi, computed in another cluster."""
 
 import asyncio
 import os

@@ -177,4 +177,4 @@ async def test_the_rsync_recipe_copies_a_claim_although_the_relay_is_killed(fede
 
     assert ended["status"].get("succeeded") and ended["status"].get("failed"), ended["status"]
     await source.kubectl(*clean_up[1:])
-    assert await run_pod(source, build_pod("check", "dataset-cluster2", DIGEST)) == digest
+    assert await run_pod(source, build_pod("check", "dataset-copy", DIGEST)) == digest

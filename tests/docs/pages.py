@@ -17,7 +17,12 @@ HEADING = re.compile(r"^(#+) (.+)$", re.MULTILINE)
 
 
 def read_page(page):
-    return (DOCS / page).read_text()
+    """Return the text of a page. For `PAGE#ANCHOR`, return only that second-level section."""
+    name, _, anchor = str(page).partition("#")
+    text = (DOCS / name).read_text()
+    if not anchor:
+        return text
+    return {slug(part.partition("\n")[0]): part for part in text.split("\n## ")[1:]}[anchor]
 
 
 def blocks(page, language):

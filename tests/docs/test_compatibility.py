@@ -1,9 +1,10 @@
-"""The figures and the test names on the pages about compatibility and conformance are true."""
+"""The figures and claims on the pages about compatibility and conformance are true."""
 
 import re
 
 from tests.controllers.reproductions import WORKLOADS
 from tests.docs.pages import ROOT, read_page, sections, table
+from tests.docs.workload_evidence import REPRODUCTIONS, TESTS
 from tools.conformance.results import read_known_failures, read_tests
 
 COMPATIBILITY, CONFORMANCE = "workloads/compatibility.md", "reference/conformance.md"
@@ -27,21 +28,14 @@ def test_the_compatibility_page_counts_its_workloads_correctly():
     assert re.search(f"real tool for {real} of them, .* for the other {reproduced}[.]", page)
 
 
-def test_every_workload_that_works_names_a_test_that_exists():
-    working, tested = read_rows("Workloads that work"), read_rows("What we tested")
-    cases = []
+def test_every_workload_that_works_has_a_test():
+    working = read_rows("Workloads that work")
 
-    assert list(tested) == list(working)
-    for name, [text] in tested.items():
-        path, function, case = re.fullmatch(
-            r"`([\w/.]+)(?:::(\w+))?`(?:, case `(.+)`)?", text
-        ).groups()
-        if case:
-            assert (ROOT / path).exists() and working[name][-1] == "Reproduction", name
-            cases.append(case)
-        else:
-            assert f"def {function}(" in (ROOT / path).read_text(), name
-    assert sorted(cases) == sorted(WORKLOADS)
+    assert sorted([*TESTS, *REPRODUCTIONS]) == sorted(working)
+    for path, function in TESTS.values():
+        assert f"def {function}(" in (ROOT / path).read_text()
+    assert {working[name][-1] for name in REPRODUCTIONS} == {"Reproduction"}
+    assert sorted(REPRODUCTIONS.values()) == sorted(WORKLOADS)
 
 
 def test_the_conformance_page_explains_every_known_failure():

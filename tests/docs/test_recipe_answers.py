@@ -6,30 +6,31 @@ from mcs.errors import BadManifest
 from mcs.events.volumes import ClaimState
 from mcs.planning.ask.results import DryRunAnswer
 from mcs.planning.workloads.manifest_reader import ManifestReader
-from tests.docs.pages import DOCS, ROOT, blocks
+from tests.containers.recipes import RECIPES, get_recipe_page
+from tests.docs.pages import ROOT, blocks
 from tests.planning.ask.manifests import ELECT, federation, nodes, submit
 from tests.planning.workloads.workflow_manifests import GPU, build_workflow
 from tests.support.volume_reports import claim, consent, offer, profile
 
 MANIFESTS = {
     **{
-        f"{page.name}:{language}:{number}": text
-        for page in sorted((DOCS / "workloads/recipes").glob("*.md"))
+        f"{tool}:{language}:{number}": text
+        for tool in RECIPES
         for language in ("yaml", "toml")
-        for number, text in enumerate(blocks(f"workloads/recipes/{page.name}", language))
+        for number, text in enumerate(blocks(get_recipe_page(tool), language))
     },
     **{path.name: path.read_text() for path in sorted((ROOT / "examples").rglob("*.yaml"))},
 }
 PODS_BY_STAGE = {
-    "airflow.md:yaml:0": [1],
-    "argo.md:yaml:0": [1, 1],
-    "copy-data.md:yaml:0": [2],
-    "dask.md:yaml:0": [4],
-    "jobset.md:yaml:0": [4],
-    "kuberay.md:yaml:0": [4],
-    "tekton.md:yaml:0": [1, 1],
+    "airflow:yaml:0": [1],
+    "argo:yaml:0": [1, 1],
+    "copy-data:yaml:0": [2],
+    "dask:yaml:0": [4],
+    "jobset:yaml:0": [4],
+    "kuberay:yaml:0": [4],
+    "tekton:yaml:0": [1, 1],
     # `mcs ask` assumes that Tekton also runs its affinity assistant.
-    "tekton.md:yaml:1": [2, 2],
+    "tekton:yaml:1": [2, 2],
     "deployment.yaml": [2],
     "gang.yaml": [4],
     "gpu-job.yaml": [1],
@@ -41,13 +42,13 @@ PODS_BY_STAGE = {
 }
 # The submitter of a RayJob, the rsync server and Tekton's assistant stay in the source cluster.
 NOT_ELECTED = {
-    "tekton.md:yaml:1": 2,
-    "copy-data.md:yaml:0": 1,
-    "kuberay.md:yaml:0": 1,
+    "tekton:yaml:1": 2,
+    "copy-data:yaml:0": 1,
+    "kuberay:yaml:0": 1,
     "single-cluster-parallel.yaml": 10,
 }
-NOT_MANIFESTS = ["github-runners.md:yaml:0", "gitlab-runner.md:toml:0"]
-NEEDS_RUNTIME = "trainer.md:yaml:0"
+NOT_MANIFESTS = ["github-runners:yaml:0", "gitlab-runner:toml:0"]
+NEEDS_RUNTIME = "trainer:yaml:0"
 
 
 def ask(*objects, count=2, **amounts):
@@ -95,7 +96,7 @@ def test_a_train_job_without_its_runtime_gets_no_answer():
 
 
 def test_the_gang_of_the_dask_recipe_does_not_start_across_two_clusters():
-    (job,) = read("dask.md:yaml:0")
+    (job,) = read("dask:yaml:0")
     assert ask(job, count=1, cpu=16, pods=2).answer is DryRunAnswer.NEVER
     del job["metadata"]["annotations"]["multicluster.admiralty.io/group"]
     del job["metadata"]["annotations"]["multicluster.admiralty.io/group-size"]
