@@ -1,4 +1,4 @@
-"""Runs the commands of the quickstart, the README and the tutorial, as a new user types them.
+"""Runs the commands of the quickstart and the README, as a new user types them.
 
 Two clusters with real kubelets replace the kind clusters. A comment on the page gives the reason
 for each command that is not run.
@@ -12,6 +12,16 @@ from tools.cluster.fresh_clusters import FreshClusters
 
 # The names that kind gives to its nodes, and the names of the nodes in the test clusters.
 NODE_NAMES = {"c1-control-plane": "c1-node", "c2-control-plane": "c2-node"}
+POD_IN_A_NAMED_CLUSTER = """
+```console
+$ kubectl run hello --image busybox:1.37 --annotations multicluster.admiralty.io/elect= \
+    --annotations multicluster.admiralty.io/clustername=kind-c2 -- sleep 3600
+$ kubectl wait pod/hello --for condition=Ready --timeout 3m
+$ kubectl --context kind-c2 get pod kind-c1-default-hello
+$ mcs status
+$ kubectl delete pod hello --now
+```
+"""
 
 
 async def run_the_readme_job(clusters, already_run):
@@ -30,13 +40,13 @@ async def run_the_readme_job(clusters, already_run):
 @pytest.mark.kubernetes
 @pytest.mark.needs("containerd")
 @pytest.mark.timeout(1200)  # Starting two clusters and installing mcs takes minutes.
-async def test_the_quickstart_and_the_tutorial_work_as_written_and_leave_nothing_behind():
-    installation, clean_up = read_page("getting-started/quickstart.md").split("\n## Clean up\n")
+async def test_the_quickstart_and_the_readme_work_as_written_and_leave_nothing_behind():
+    steps, clean_up = read_page("getting-started/quickstart.md").split("\n## Clean up\n")
     async with FreshClusters("c1", "c2") as clusters:
         before = await clusters.objects()
-        await follow(clusters, installation)
-        await run_the_readme_job(clusters, already_run=installation)
-        await follow(clusters, read_page("getting-started/tutorial.md"), NODE_NAMES)
+        await follow(clusters, steps, NODE_NAMES)
+        await run_the_readme_job(clusters, already_run=steps)
+        await follow(clusters, POD_IN_A_NAMED_CLUSTER)
         await follow(clusters, clean_up)
 
         after = await clusters.objects()

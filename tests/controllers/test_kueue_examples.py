@@ -9,8 +9,9 @@ import yaml
 
 from mcs.kubernetes.objects.devices import DEVICE_API, DEVICE_CLASS_PREFIX
 from tests.control_planes.pods import CLUSTERNAME, ELECT, path, proxy_uid
-from tests.controllers.queues import statuses, workloads
-from tests.docs.pages import read_page, sections
+from tests.controllers import queues
+from tests.controllers.queues import API, statuses, workloads
+from tests.docs.pages import commands, read_page, sections
 from tests.support.manifests import made
 from tools.installation import parts
 
@@ -22,15 +23,37 @@ DEFAULT = "default"
 JOBS = path(DEFAULT, resource="jobs")
 
 
-def example(heading):
-    """Return the objects of a section's YAML."""
-    section = sections(PAGE, level=2)[heading]
+def example(heading, namespace=DEFAULT):
+    """Return the objects of a section's YAML, for the team that has this namespace."""
+    section = sections(PAGE, level=2)[heading].replace("research", namespace)
     return list(yaml.safe_load_all(re.search(r"```yaml\n(.*?)```", section, re.DOTALL)[1]))
 
 
+def build_borrowing_queues():
+    """Return the queues of two teams, which have four cores each and may borrow the rest."""
+    preemption = {"reclaimWithinCohort": "Any", "withinClusterQueue": "LowerPriority"}
+    return [
+        item
+        for team in ("research", "service")
+        for item in queues.queue(DEFAULT, 4, name=team, cohortName="all", preemption=preemption)
+    ]
+
+
+def build_queue_by_node_type():
+    """Return a queue with two cores on large nodes and two cores on small nodes."""
+    types = ("large", "small")
+    flavors = [
+        made("ResourceFlavor", name, api=API, spec={"nodeLabels": {"type": name}}) for name in types
+    ]
+    quotas = [{"name": name, "resources": [{"name": "cpu", "nominalQuota": 2}]} for name in types]
+    groups = [{"coveredResources": ["cpu"], "flavors": quotas}]
+    return [*flavors, *queues.queue(DEFAULT, 4, name="machines", resourceGroups=groups)]
+
+
 def train(name, queue="research", *, count=4, cluster="", **labels):
-    """Return a variant of the page's example Job. The Job never ends on KWOK."""
+    """Return a variant of the page's Job with one core for each pod. It never ends on KWOK."""
     [job] = example("Submit a Job to a queue")
+    job["spec"]["template"]["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "1"}}
     job["metadata"] = {"name": name, "labels": {QUEUE: queue, **labels}}
     job["spec"] |= {"parallelism": count, "completions": count}
     if cluster:
@@ -89,7 +112,7 @@ async def running_pods(federation, job):
 
 async def test_kueue_shares_the_capacity_of_all_clusters_between_two_teams(federation):
     plane = federation.planes["c1"]
-    await plane.apply(example("Share capacity between teams"))
+    await plane.apply(build_borrowing_queues())
     await plane.apply([train("here", cluster="c1"), train("there", cluster="c2")])
     assert await running(federation, here=4, there=4) == {"c1": 4, "c2": 4}
 
@@ -102,8 +125,8 @@ async def test_kueue_shares_the_capacity_of_all_clusters_between_two_teams(feder
 
 async def test_a_high_priority_job_preempts_a_running_job(federation):
     plane = federation.planes["c1"]
-    await plane.apply(example("Share capacity between teams"))
-    await plane.apply(example("Run high-priority Jobs first"))
+    await plane.apply(build_borrowing_queues())
+    await plane.apply([made("WorkloadPriorityClass", "urgent", api=API, value=1000)])
     await plane.apply([train("here", cluster="c1"), train("there", cluster="c2")])
     await running(federation, here=4, there=4)
 
@@ -119,7 +142,7 @@ async def test_a_resource_flavor_quota_applies_only_to_nodes_that_match_the_flav
 ):
     """The large nodes are in c2."""
     plane = federation.planes["c1"]
-    await plane.apply(example("Set a quota for a node type or a cluster"))
+    await plane.apply(build_queue_by_node_type())
     await plane.apply([train("first", "machines", count=2)])
     assert await running(federation, first=2) == {"c2": 2}
 
@@ -184,6 +207,72 @@ async def test_the_documented_device_class_mapping_matches_the_generated_quota(f
     await federation.wait("the second Job to wait for its quota", lacks_quota)
     await delete_jobs(federation)
     await target.kubectl("delete", f"deviceclass/{driver}", f"resourceslice/{driver}")
+
+
+@pytest.fixture
+def gpu_nodes(federation):
+    """Add 24 GPUs to the target, so that only a quota can keep a team at 16."""
+    target = federation.planes["c2"]
+    names = asyncio.run(target.add_nodes(3, extended={"nvidia.com/gpu": "8"}, prefix="gpu"))
+    yield
+    asyncio.run(target.kubectl("delete", "nodes", *names))
+
+
+async def use_16_gpus_and_request_8_more(federation, namespace):
+    """Run the page's Job in the target, and then create the Job `extra` with one such pod."""
+    source = federation.planes["c1"]
+    [job] = example("Submit a Job to a queue", namespace)
+    await source.apply([job])
+    await wait_until_ready(source, namespace, "train", 2)
+    job["metadata"]["name"] = "extra"
+    job["spec"] |= {"parallelism": 1, "completions": 1}
+    await source.apply([job])
+
+
+async def wait_until_ready(plane, namespace, job, count):
+    await plane.api.wait(
+        path(namespace, job, resource="jobs"),
+        lambda item: item["status"].get("ready") == count,
+        timeout_s=90,
+    )
+
+
+@pytest.mark.usefixtures("gpu_nodes")
+async def test_kueue_caps_a_team_at_16_gpus_in_other_clusters(federation, namespace):
+    source = federation.planes["c1"]
+    await source.apply(example("Cap a team at 16 GPUs with Kueue", namespace))
+    await use_16_gpus_and_request_8_more(federation, namespace)
+
+    async def lacks_quota():
+        extra = (await workloads(source, namespace)).get("extra", {})
+        return "quota for nvidia.com/gpu" in str(extra.get("status"))
+
+    await federation.wait("the second Job to wait for its quota", lacks_quota)
+    assert len(await federation.planes["c2"].api.items(path(namespace))) == 2
+
+    await source.kubectl("delete", "job", "train", "--namespace", namespace)
+    await wait_until_ready(source, namespace, "extra", 1)
+
+
+@pytest.mark.usefixtures("gpu_nodes")
+async def test_a_resource_quota_caps_a_namespace_at_16_gpus_in_other_clusters(
+    federation, namespace
+):
+    source = federation.planes["c1"]
+    # The Kueue of this cluster manages every Job, so it needs a queue that admits both Jobs.
+    flavor, cluster_queue, local_queue = example("Cap a team at 16 GPUs with Kueue", namespace)
+    cluster_queue["spec"]["resourceGroups"][0]["flavors"][0]["resources"][-1]["nominalQuota"] = 24
+    await source.apply([flavor, cluster_queue, local_queue])
+    [command] = [words for words in commands(PAGE) if "quota" in words]
+    await source.kubectl(*(word.replace("research", namespace) for word in command[1:]))
+    await use_16_gpus_and_request_8_more(federation, namespace)
+
+    async def is_rejected():
+        events = await source.kubectl("events", "--for", "job/extra", "--namespace", namespace)
+        return "exceeded quota: gpus" in events
+
+    await federation.wait("the rejection of the third pod", is_rejected)
+    assert len(await federation.planes["c2"].api.items(path(namespace))) == 2
 
 
 async def test_kueues_own_examples_need_only_the_annotation(federation):

@@ -1,4 +1,4 @@
-"""Tests for nats-server with full storage, as described in docs/administration/event-log.md."""
+"""Tests for nats-server with full storage, as described in docs/troubleshooting/nats.md."""
 
 import asyncio
 import subprocess

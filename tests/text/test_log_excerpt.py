@@ -1,6 +1,7 @@
-"""The excerpt of the event log in the manual is what mcs prints for such events."""
+"""`mcs log` prints the life of a remote pod as in an excerpt from the demo."""
 
 import re
+from pathlib import Path
 
 from mcs.events import codec
 from mcs.events.decisions import Insufficient, PodDeferred, PodPlaced
@@ -9,9 +10,8 @@ from mcs.events.observations import DelegateObserved, Phase, ProxyObserved
 from mcs.ports import StoredMessage
 from mcs.text.log_lines import LogFormatter, format_log_line
 from mcs.text.styled_text import to_plain_text
-from tests.docs.pages import read_page
 
-PAGE = "concepts/event-log.md"
+EXCERPT = Path(__file__).with_name("log_excerpt.txt")
 PLACE = re.compile(r"^(\d\d):(\d\d):(\d\d)\.(\d{3})  (?:obs|dec) (\d+) ", re.MULTILINE)
 POD = {"uid": "u", "namespace": "default", "name": "elected-step-4"}
 CPU = {"cpu": 200}
@@ -54,8 +54,8 @@ def story():
     ]
 
 
-def test_the_log_excerpt_in_the_manual_matches_the_output_of_mcs_log():
-    excerpt = [line for line in read_page(PAGE).splitlines() if PLACE.match(line)]
+def test_the_log_excerpt_matches_the_output_of_mcs_log():
+    excerpt = EXCERPT.read_text().splitlines()
     formatter, printed = LogFormatter(), []
     for line, (subject, frame) in zip(excerpt, story(), strict=True):
         *clock, sequence = map(int, PLACE.match(line).groups())
