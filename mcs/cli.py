@@ -45,29 +45,25 @@ from mcs.query.errors import NotInLog
 
 CONTEXT: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
-# The summary of each command, grouped by help section. The summaries are repeated here so that the
-# top-level help does not have to import the commands.
-_GROUPS: Final = {
-    "Everyday commands": {
-        "get": "List pods, claims, nodes or clusters.",
-        "why": "Explain where a pod runs, or why a pod or Job is Pending.",
-        "status": "Show the capacity of clusters and why pods are Pending.",
-        "ask": "Check whether and where pods would start now (dry run).",
-        "usage": "Report GPU, CPU and memory hours by team or cluster.",
-        "ui": "Serve the web UI, which shows current and past states.",
-    },
-    "Get started": {
-        "demo": "Run two simulated clusters on this machine.",
-        "install": "Install mcs in clusters and join them into a federation.",
-        "check": "Diagnose problems with an installation.",
-    },
-    "Look into the past": {
+# The summaries are repeated here so that help and completion do not have to import the commands.
+_EVERYDAY_COMMANDS: Final = {
+    "demo": "Run two simulated clusters on this machine.",
+    "install": "Install or upgrade mcs, and join clusters into a federation.",
+    "check": "Diagnose an installation, or show what a namespace may do.",
+    "status": "Show the capacity of clusters and why pods are Pending.",
+    "get": "List pods, claims, nodes or clusters.",
+    "why": "Explain where a pod runs, or why a pod or Job is Pending.",
+    "ask": "Check whether and where pods would start now (dry run).",
+    "usage": "Report GPU, CPU and memory hours by team or cluster.",
+    "replay": "Replay the event log to show the status at a past time.",
+    "log": "Print the event log, or subscribe to new events and decisions.",
+    "ui": "Serve the web UI, which shows current and past states.",
+}
+# The help lists only the names of these commands. Shell completion also shows their summaries.
+_OTHER_COMMANDS: Final = {
+    "Analyze": {
         "history": "Show all events of one pod, with durations.",
-        "log": "Print the event log.",
-        "replay": "Show the status at a past point in time.",
         "trace": "Send traces of pods to OpenTelemetry.",
-    },
-    "Plan capacity": {
         "what-if": "Simulate past pods with another policy, capacity or load.",
         "estimate": "Compare a federation with separate clusters by simulation.",
     },
@@ -76,28 +72,31 @@ _GROUPS: Final = {
         "release": "Finish the deletion of a pod whose target is unreachable.",
         "nats": "Manage the accounts and certificates for nats-server.",
         "streams": "Create or check the streams in NATS.",
-        "manifests": "Print Kubernetes manifests for `kubectl apply -f -`.",
         "uninstall": "Remove mcs from clusters.",
     },
-    "Audit": {
+    "Event log": {
         "verify": "Check the event log and recompute every decision.",
         "export": "Copy the event log to a folder.",
         "erase": "Erase all past events from the event log.",
     },
-    "Run a component": {
+    "Components": {
         "scheduler": "Run a scheduler, active or standby.",
         "agent": "Run the agent of one cluster.",
         "relay": "Carry connections between the pods of different clusters.",
         "query-server": "Answer the queries of users who have only a kubeconfig.",
         "cert-controller": "Manage the webhook certificate on behalf of the agents.",
     },
-    "Other commands": {
+    "This tool": {
         "version": "Print the versions of the client, scheduler and agents.",
         "completion": "Print the completion script for a shell.",
         "help": "Print the help of a command.",
     },
 }
-_COMMANDS: Final = {name: each for group in _GROUPS.values() for name, each in group.items()}
+_COMMANDS: Final = _EVERYDAY_COMMANDS | {
+    name: summary for group in _OTHER_COMMANDS.values() for name, summary in group.items()
+}
+HIDDEN_COMMANDS: Final = ("manifests",)
+"""The commands that help and completion omit. See docs/reference/older-forms.md."""
 
 _EXAMPLES: Final = """\b
 Examples:
@@ -106,7 +105,9 @@ Examples:
   mcs get clusters                     How many GPUs are free, and where?
   mcs get pods --node n1 --at 10m      What ran on a node 10 minutes ago?
   mcs usage --since 7d                 Which team used the most GPU hours?
-  mcs demo                             Try mcs without a cluster."""
+  mcs check -n ml                      What may ml do in other clusters?
+  mcs replay --at 1h                   What was the status an hour ago?
+  mcs log --follow -o json             Subscribe to events and decisions."""
 
 _EPILOG: Final = """\b
 Run `mcs help COMMAND` for the options of a command. Most options also have
@@ -138,8 +139,8 @@ class LazyCommandGroup(click.Group):
     """A command group that imports each command only when it is used."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002 (click's signature)
-        """Return the command names in the order in which `mcs --help` lists them."""
-        return list(_COMMANDS)
+        """Return the command names in the order of `mcs --help`, and then the hidden names."""
+        return [*_COMMANDS, *HIDDEN_COMMANDS]
 
     def get_command(
         self,
@@ -147,7 +148,7 @@ class LazyCommandGroup(click.Group):
         cmd_name: str,
     ) -> click.Command | None:
         """Import and return a command, or return None if the name is unknown."""
-        if cmd_name not in _COMMANDS:
+        if cmd_name not in _COMMANDS and cmd_name not in HIDDEN_COMMANDS:
             return None
         name = cmd_name.replace("-", "_")
         command = getattr(importlib.import_module(f"mcs.commands.{name}"), name)
@@ -161,7 +162,8 @@ class LazyCommandGroup(click.Group):
             for name, summary in _COMMANDS.items()
             if name.startswith(incomplete)
         ]
-        return commands or super().shell_complete(ctx, incomplete)
+        # Skip the method of `click.Group`, which would add the hidden commands.
+        return commands or click.Command.shell_complete(self, ctx, incomplete)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Parse the arguments, including the forms that only kubectl would otherwise accept."""
@@ -183,12 +185,13 @@ class LazyCommandGroup(click.Group):
         ctx: click.Context,  # noqa: ARG002 (click's signature)
         formatter: click.HelpFormatter,
     ) -> None:
-        """Write the command summaries in aligned sections, without importing the commands."""
-        width = max(map(len, _COMMANDS))
-        for title, group in _GROUPS.items():
-            with formatter.section(title):
-                rows = [(f"{name:<{width}}", summary) for name, summary in group.items()]
-                formatter.write_dl(rows)
+        """Write the everyday commands and the names of the others, without importing them."""
+        with formatter.section("Everyday commands"):
+            formatter.write_dl(list(_EVERYDAY_COMMANDS.items()))
+        with formatter.section("Other commands"):
+            formatter.write_dl(
+                [(f"{title}:", ", ".join(group)) for title, group in _OTHER_COMMANDS.items()]
+            )
 
 
 @click.command(

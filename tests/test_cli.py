@@ -43,6 +43,19 @@ def test_mcs_help_names_the_annotation_and_the_manual(run):
     assert "docs/README.md" in text
 
 
+def test_mcs_help_leads_with_the_everyday_commands_and_lists_the_others_briefly(run):
+    text = run("--help")[1]
+    everyday, others = re.findall(r"commands:\n(.*?)\n\n", text, re.DOTALL)
+    names = [line.split()[0] for line in everyday.splitlines()]
+
+    assert len(names) <= 11
+    assert len(others.splitlines()) <= 5
+    for name in "replay", "log":
+        assert name in names
+        assert f"  mcs {name} --" in text
+    assert "manifests" not in text
+
+
 def test_the_agent_does_not_import_numpy():
     folder = Path(mcs.__file__).parent / "app"
     others = {"mcs.demo.folder", "mcs.adapters.archive.reader", "mcs.adapters.nats.object_store"}

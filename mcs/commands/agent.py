@@ -89,7 +89,7 @@ from mcs.commands.cli_support.processes import (
     "--relay",
     is_flag=True,
     help="Use the relay of this cluster, which connects pods to Services in other clusters. "
-    "`mcs manifests agent --relay` deploys the relay and sets this option.",
+    "`mcs install --relay` deploys the relay and sets this option.",
 )
 @option_with_env_var(
     "--cluster-domain DOMAIN",

@@ -23,7 +23,7 @@ from mcs.commands.cli_support.processes import (
 
 @click.command(
     epilog=format_help_epilog(
-        ("mcs cert-controller", "run in a pod, as deployed by `mcs manifests agent`"),
+        ("mcs cert-controller", "run in a pod, as deployed by `mcs install`"),
         notes=STOPPING_NOTE,
     )
 )

@@ -70,7 +70,7 @@ if TYPE_CHECKING:
     help="Include heartbeats and other routine events. JSON and YAML always include them.",
 )
 @output_option("text", *DATA_FORMATS, "cloudevents")
-@option_with_env_var("--cloudevents", is_flag=True, help="Same as -o cloudevents.")
+@option_with_env_var("--cloudevents", is_flag=True, hidden=True, help="Same as -o cloudevents.")
 @reading_options
 def log(
     *, cluster: str, since: str, until: str, tail: int, follow: bool, output: str, **options: Any

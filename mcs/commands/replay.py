@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from mcs.commands.cli_support import name_completion
+from mcs.commands.cli_support.namespaces import all_namespaces_option, namespace_option
 from mcs.commands.cli_support.options import (
     at_option,
     format_help_epilog,
@@ -33,8 +35,16 @@ if TYPE_CHECKING:
         ("mcs replay --follow --since 1h --at 30m", "watch half an hour of history"),
     )
 )
-@reading_options
 @at_option
+@namespace_option("Show only the pods of this namespace. Default: all namespaces.")
+@all_namespaces_option
+# The variable MCS_CLUSTER may be set for other commands.
+@option_with_env_var(
+    "--cluster NAME",
+    envvar=None,
+    help="Show only this cluster, the pods that run in it, and the Pending pods.",
+    shell_complete=name_completion.clusters,
+)
 @output_option("table", "wide", "json", "yaml")
 @option_with_env_var("--follow", "-f", is_flag=True, help="Play back events from --since to --at.")
 @option_with_env_var(
@@ -49,10 +59,9 @@ if TYPE_CHECKING:
 @option_with_env_var(
     "--plain", is_flag=True, help="With --follow, print plain lines instead of the live view."
 )
+@reading_options
 def replay(*, at: str, output: str, follow: bool, **options: Any) -> None:
-    """Show the output of `mcs status` for a past point in time.
-
-    Without --follow, this command is the same as `mcs status --at`.
+    """Replay the event log, and show the output of `mcs status` for a past point in time.
 
     With --follow, the command plays back the event log. The playback is a live view on a terminal,
     and plain lines in a pipe. Pauses of more than two seconds are shortened.
@@ -62,8 +71,13 @@ def replay(*, at: str, output: str, follow: bool, **options: Any) -> None:
     from mcs.query.status.model import StatusFilter
 
     source = pop_log_source(options)
+    namespace, cluster = options.pop("namespace"), options.pop("cluster")
+    if options.pop("all_namespaces"):
+        namespace = ""
+    if follow and (namespace or cluster):
+        raise click.UsageError("--follow plays back the whole log: leave out -n and --cluster")
     if follow and output != "table":
-        flag = "--json" if output == "json" else f"-o {output}"
+        flag = "--json" if is_on_command_line("as_json") else f"-o {output}"
         raise click.UsageError(f"--follow and {flag} cannot be combined: leave out one of them")
     for name in ("since", "speed", "plain"):
         if is_on_command_line(name) and not follow:
@@ -73,7 +87,7 @@ def replay(*, at: str, output: str, follow: bool, **options: Any) -> None:
         validate_point_in_time_options(options["since"])
         _play(source, at=at, **options)
     else:
-        print_status(source, output, StatusFilter(), at)
+        print_status(source, output, StatusFilter(namespace=namespace, cluster=cluster), at)
 
 
 def _play(source: LogSource, *, since: str, at: str, speed: float, plain: bool) -> None:

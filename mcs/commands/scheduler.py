@@ -29,7 +29,6 @@ from mcs.commands.cli_support.processes import (
         ("mcs scheduler --lost-after 120", "for clusters with unreliable networks"),
         ("mcs scheduler --score prefer:onprem", "use other clusters when onprem is full"),
         ("mcs scheduler --weight prod-a=3", "give prod-a three times the share of others"),
-        ("mcs scheduler --rehearse binpack", "compare another policy without placing pods"),
         notes=STOPPING_NOTE,
     )
 )
@@ -59,6 +58,7 @@ from mcs.commands.cli_support.processes import (
 )
 @option_with_env_var(
     "--rehearse POLICY",
+    hidden=True,
     help="Try this policy without placing pods. The process reads the event log, never becomes "
     "active, and reports every hour where it would have placed pods.",
 )

@@ -44,6 +44,7 @@ def bash(*words, **variables):
 
 def test_bash_completes_commands_and_options():
     assert bash("st") == ["status", "streams"]
+    assert bash("man") == bash("log", "--cloud") == [""]
     assert "--nats-dir" in bash("status", "--nats")
     assert bash("scheduler", "--log-format", "") == ["plain", "json"]
 

@@ -64,3 +64,16 @@ def test_replay_prints_a_note_when_it_shortens_a_period_without_events(tmp_path,
     assert "… 1h without events, shortened" in text
     assert text.index("Running") < text.index("without events") < text.index("Succeeded")
     assert "Played" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("option", ["-A", "-n=other", "--cluster=c1"])
+def test_replay_has_the_filters_and_the_output_of_the_older_status_at(tmp_path, capsys, option):
+    asyncio.run(export_to_folder(WorldLog(history()).broker, tmp_path / "log"))
+    printed = []
+    for command in "replay", "status":
+        with pytest.raises(SystemExit) as end:
+            cli.main([command, "--at=dec:5", option, "-o=json", "--log", str(tmp_path / "log")])
+        assert not end.value.code
+        printed.append(capsys.readouterr().out)
+
+    assert printed[0] == printed[1]

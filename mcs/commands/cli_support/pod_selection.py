@@ -29,7 +29,10 @@ if TYPE_CHECKING:
 pod_filter_options: Callable[[F], F] = combine_options(
     click.argument("words", metavar="[POD]", nargs=-1, shell_complete=name_completion.pods),
     option_with_env_var(
-        "--pod POD", help="Same as the argument POD.", shell_complete=name_completion.pods
+        "--pod POD",
+        hidden=True,
+        help="Same as the argument POD.",
+        shell_complete=name_completion.pods,
     ),
     namespace_option(
         "Namespace of POD. Without POD, select all elected pods of this namespace. Default: all "
