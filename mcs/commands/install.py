@@ -6,7 +6,7 @@ import asyncio
 import functools
 import shlex
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
@@ -32,22 +32,50 @@ if TYPE_CHECKING:
     from mcs.install.sites import InstallationSite
 
 
+_REPLACED_BY_VALUES: Final = {
+    *("replicas", "labels", "pools", "reservable_percent", "nats_port", "proxy_secret"),
+    "query_group",
+    *(each.name for each in click.command(deployed_policy_options(lambda: None)).params),
+}
+
+
+def _hide_replaced_options(command: click.Command) -> click.Command:
+    """Hide the options that values have replaced. These options keep working."""
+    for option in command.params:
+        if isinstance(option, click.Option) and option.name in _REPLACED_BY_VALUES:
+            option.hidden = True
+    return command
+
+
+@_hide_replaced_options
 @click.command(
     epilog=format_help_epilog(
-        ("mcs install kind-c1 kind-c2", ""),
-        (
-            "mcs install kind-c1 kind-c2 --share-namespace default",
-            "let both clusters share a namespace",
-        ),
+        ("mcs install kind-c1 kind-c2 --share-namespace default", ""),
         ("mcs install gpu=arn:aws:eks:eu-west-1:1:cluster/g c1", "name the clusters gpu and c1"),
-        ("mcs install c1 c2 --score cheapest --label c1:price=3 --label c2:price=5", ""),
-        ("mcs install c2 --pool a100=8xnvidia.com/gpu,96cpu,1Ti,max=8", ""),
-        ("mcs install c2 --label price- --pool a100-", "remove a label and a node pool"),
-        ("mcs install c1 c2 --score binpack --dry-run", "show what would change"),
+        ("mcs install c1 --set scheduler.policy.score=binpack", "change a setting"),
+        ("mcs install c1 c2 -f values.yaml --dry-run", "show what would change"),
         notes="Run the command again to change a setting, to add a cluster, or to repair or "
         "upgrade an installation. Each run keeps the settings that you do not name, and does not "
         "restore namespace access that you have revoked.",
     )
+)
+@click.option(
+    "-f",
+    "--values",
+    "files",
+    metavar="FILE",
+    type=click.Path(allow_dash=True),
+    multiple=True,
+    help="YAML file with values of the Helm chart, which apply to each named cluster. "
+    "docs/reference/helm-values.md lists all values. May be repeated.",
+)
+@click.option(
+    "--set",
+    "assignments",
+    metavar="KEY=VALUE",
+    multiple=True,
+    help="Set a value as in Helm, such as agent.clusterLabels.price=3. KEY=null restores the "
+    "default. May be repeated.",
 )
 @kept_image_option
 @kept_replicas_option
@@ -157,17 +185,13 @@ def install(
     holds credentials for a NATS server that you run yourself, the first cluster gets a scheduler
     unless the federation has one.
 
-    The options from --score to --weight set the scheduler's policy, which applies to the whole
-    federation. To change the policy, name the cluster that runs the scheduler.
+    To change a value of the scheduler, name the cluster that runs the scheduler.
     """
+    from mcs.commands.cli_support.install_values import add_values, read_values
     from mcs.commands.cli_support.progress import InstallProgressDisplay
     from mcs.install import install as installation
     from mcs.install.plan import InstallOptions
 
-    if share_storage and not (namespaces or shared):
-        raise click.UsageError(
-            "--share-storage needs a namespace: add --share-namespace NAME or --open-namespace NAME"
-        )
     options = InstallOptions(
         clusters=clusters,
         image=image,
@@ -185,6 +209,11 @@ def install(
         proxy_secret=settings["proxy_secret"],
         query_groups=settings["query_group"],
     )
+    options = add_values(options, read_values(settings["files"], settings["assignments"]))
+    if options.share_storage and not (options.open or options.shared):
+        raise click.UsageError(
+            "--share-storage needs a namespace: add --share-namespace NAME or --open-namespace NAME"
+        )
     folder = resolve_credentials_folder(nats_dir)
     if dry_run:
         click.echo(asyncio.run(installation.render_install_manifests(options, folder)), nl=False)

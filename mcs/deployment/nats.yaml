@@ -1,5 +1,5 @@
 # A single nats-server, which reads its configuration from the Secret that `mcs nats init` writes.
-# `nats_objects.py` completes these objects for `mcs manifests nats` and `mcs install`.
+# `nats_objects.py` completes these objects for `mcs install` and the Helm chart.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -10,7 +10,7 @@ kind: Service
 metadata:
   name: nats
   namespace: mcs-nats
-  labels: {app.kubernetes.io/name: nats}
+  labels: {app.kubernetes.io/name: nats, app.kubernetes.io/part-of: mcs}
 spec:
   selector: {app.kubernetes.io/name: nats}
   ports:

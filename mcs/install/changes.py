@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
-from mcs.deployment.manifests import SCHEDULER_APP
+from mcs.deployment.manifests import RELAY_VARIABLE, SCHEDULER_APP, parse_agent_roles
+from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.settings_variables import (
     ENTRY_NOUNS,
     FAIR_SHARING_VARIABLE,
     POLICY_VARIABLES,
     RESERVABLE_PERCENT_VARIABLE,
     WEIGHT_VARIABLE,
-    format_option_name,
     parse_labels_or_pools,
 )
+from mcs.deployment.values.chart import GROUP_BY_APP, format_policy_value_name, format_variable_name
+from mcs.deployment.values.trees import Values, flatten_values, format_value, merge_values
 from mcs.events.decisions import DEFAULT_POLICY
 from mcs.install.kept_settings import get_main_container, read_literal_variables
 from mcs.install.sites import InstallationSite
@@ -71,14 +73,57 @@ def compare_settings(site: InstallationSite, objects: Iterable[Json]) -> list[Se
         ]
         if installed is not None:
             comparisons += _compare_image_and_replicas(site.name, installed, planned)
-    return comparisons
+    return comparisons + _compare_values(site)
+
+
+def _compare_values(site: InstallationSite) -> list[SettingComparison]:
+    """Compare the values that this command or an earlier run has set."""
+    named = merge_values(site.recorded_values, site.given_values)
+    current = merge_values(site.recorded_values, _read_installed_values(site, named))
+    before, after = (
+        {name: format_value(value) for name, value in flatten_values(each) if value is not None}
+        for each in (current, merge_values(current, site.given_values))
+    )
+    names = dict([*flatten_values(site.recorded_values), *flatten_values(named)])
+    return [
+        SettingComparison(site.name, name, before.get(name), after.get(name))
+        for name in names
+        # `enabled` selects one of the named clusters for these components.
+        if name in before | after
+        and name not in {"scheduler.enabled", "ui.enabled", "natsServer.enabled"}
+    ]
+
+
+def _read_installed_values(site: InstallationSite, named: Values) -> Values:
+    """Read values from the Deployments, where kubectl may have changed them."""
+    values: dict[str, Any] = {}
+    for app, group in GROUP_BY_APP.items():
+        if installed := site.deployments.get(app):
+            variables = read_literal_variables(installed)
+            keys = named.get(group, {}).get("options", ())
+            values[group] = {
+                "replicas": installed.spec.replicas,
+                "resources": get_main_container(installed).get("resources"),
+                "options": {key: variables.get(format_variable_name(key)) or None for key in keys},
+            }
+    if not (variables := read_literal_variables(site.deployments.get(AGENT_APP))):
+        return values
+    derived = {
+        "nats": variables.get("MCS_NATS"),
+        "domain": site.domain,
+        "relay": {"enabled": RELAY_VARIABLE in variables},
+        "agent": {
+            "roles": list(parse_agent_roles(variables)),
+            "refuseWhileAway": variables.get("MCS_REFUSE_WHILE_AWAY") == "true",
+        },
+    }
+    return merge_values(values, derived)
 
 
 def _list_settings(name: str, deployment: ReplicatedWorkload | None) -> dict[str, str]:
     """Return the cluster labels, node pools and policy settings that a Deployment configures.
 
-    Each key is the name that `mcs install` prints for the setting, such as `label price` or `policy
-    --score`.
+    Each key is the name that `mcs install` prints for the setting, such as `label price`.
     """
     variables = read_literal_variables(deployment)
     if name == SCHEDULER_APP:
@@ -89,17 +134,17 @@ def _list_settings(name: str, deployment: ReplicatedWorkload | None) -> dict[str
         for key, value in parse_labels_or_pools(variables.get(variable, "")).items()
     }
     if percent := variables.get(RESERVABLE_PERCENT_VARIABLE):
-        settings[format_option_name(RESERVABLE_PERCENT_VARIABLE)] = percent
+        settings["agent.reservablePercent"] = percent
     return settings
 
 
 def _list_policy_settings(variables: dict[str, str]) -> dict[str, str]:
     settings: dict[str, str] = {}
     for field, variable in POLICY_VARIABLES.items():
-        name, value = f"policy {format_option_name(variable)}", variables.get(variable, "")
+        name, value = format_policy_value_name(variable), variables.get(variable, "")
         if variable == WEIGHT_VARIABLE:
             weights = parse_labels_or_pools(value)
-            settings |= {f"{name} {team}": weight for team, weight in weights.items()}
+            settings |= {f"{name}s.{team}": weight for team, weight in weights.items()}
         # Fair sharing has no fixed default, because the scheduler keeps the value in the event log.
         elif value or variable != FAIR_SHARING_VARIABLE:
             settings[name] = value or str(getattr(DEFAULT_POLICY, field))

@@ -11,12 +11,14 @@ import msgspec
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.process.clock import SystemClock
+from mcs.admission.policies import ADMISSION_API
 from mcs.deployment.manifests import SCHEDULER_APP, UI_APP, to_yaml
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.placement_queries import is_query_binding
 from mcs.deployment.settings_variables import merge_policy_values
+from mcs.deployment.values.trees import find_value
 from mcs.errors import Busy, ClusterError, NotReady, Unreachable
 from mcs.install.changes import compare_settings
 from mcs.install.checks.check import CheckSeverity
@@ -52,6 +54,12 @@ from mcs.install.plan import InstallOptions, annotate_image_id, build_cluster_ma
 from mcs.install.platform_warnings import warn_about_platforms_afterwards
 from mcs.install.rollouts import wait_for_replaced_pods, wait_for_workloads
 from mcs.install.shared_storage import grant_storage, plan_storage_grant
+from mcs.install.site_values import (
+    apply_values_to_sites,
+    delete_objects,
+    describe_object,
+    list_obsolete_objects,
+)
 from mcs.install.sites import NAMESPACE, InstallationSite, connect_to_clusters
 from mcs.install.smoke_test import run_test_pods
 from mcs.install.waiting import InstallProgress
@@ -69,11 +77,13 @@ class _SitePlan(NamedTuple):
         objects: The manifests.
         kept: Messages about manual changes that the manifests preserve.
         warnings: Messages about access that is not granted, for example because it was revoked.
+        obsolete: The objects to delete, because a value turns them off.
     """
 
     objects: list[Json]
     kept: list[str]
     warnings: list[str]
+    obsolete: list[Json]
 
 
 async def install(
@@ -95,12 +105,13 @@ async def install(
         BadSettings, BadName: The options are invalid, or do not suit the clusters.
         ClusterError, LogError: A request to an API server or to NATS failed.
     """
-    async with connect_to_clusters(options.clusters, target_only=options.target_only) as sites:
+    async with connect_to_clusters(options.clusters, target_only=options.target_only) as found:
+        sites = await apply_values_to_sites(found, options)
         options = _resolve_options(options, sites)
         if await check_federation(sites, folder):
             confirm_join(sites)
         earlier = folder.list_clusters()
-        layout, planned = await _plan(sites, options, folder, earlier)
+        layout, planned = await _plan(found, sites, options, folder, earlier)
         for warning in list_option_warnings(options, sites, _list_known_clusters(sites, folder)):
             progress.warn(warning)
         async with asyncio.TaskGroup() as tasks:
@@ -108,12 +119,13 @@ async def install(
                 tasks.create_task(_check_site(site, planned[site.name].objects, progress))
         images = {site.name: options.image or choose_image(site, sites) for site in sites}
         image_ids = await _load_images(sites, images, progress)
-        names = [site.name for site in sites]
+        members = [site for site in sites if site.has_agent]
+        names = [site.name for site in members]
         if layout.server:
             await install_nats_server(
                 layout.server,
                 folder,
-                sites,
+                members,
                 progress,
                 port=options.nats_port,
                 ui=bool(layout.ui_sites),
@@ -123,7 +135,7 @@ async def install(
         await create_streams(folder, progress)
         # The manifests depend on the URL of NATS and on the policy in the event log. Both might
         # have been unknown until NATS was set up above, so build the manifests again.
-        layout, planned = await _plan(sites, options, folder, earlier)
+        layout, planned = await _plan(found, sites, options, folder, earlier)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
                 for note in planned[site.name].kept:
@@ -132,19 +144,31 @@ async def install(
                     progress.warn(warning)
                 secrets = _read_secrets(site, layout, folder)
                 objects = annotate_image_id(planned[site.name].objects, image_ids[site.name])
-                tasks.create_task(_install_site(site, options, objects, secrets, progress))
-        for site in sites if options.share_storage else ():
+                plan = planned[site.name]._replace(objects=objects)
+                tasks.create_task(_install_site(site, options, plan, secrets, progress))
+        for site in members if options.share_storage else ():
             await grant_storage(site, _list_known_clusters(sites, folder), progress)
-        cordoned = await wait_for_clusters_to_join(sites, folder, progress, options.policy)
-        for name in sorted(cordoned.intersection(names)):
-            progress.warn(f"{name} is cordoned, so it gets no test pod")
-        tested = await _omit_switched_off(
-            [site for site in sites if site.name not in cordoned], progress
-        )
-        async with warn_about_platforms_afterwards(sites, progress):
+        cordoned = await wait_for_clusters_to_join(members, folder, progress, options.policy)
+        tested = await _omit_switched_off(_omit_untestable(members, cordoned, progress), progress)
+        async with warn_about_platforms_afterwards(members, progress):
             await run_test_pods(tested, images, progress)
         for site in layout.ui_sites:
             progress.done(_describe_ui_access(site))
+
+
+def _omit_untestable(
+    sites: Sequence[InstallationSite], cordoned: set[str], progress: InstallProgress
+) -> list[InstallationSite]:
+    remaining = []
+    for site in sites:
+        if site.name in cordoned:
+            progress.warn(f"{site.name} is cordoned, so it gets no test pod")
+        elif find_value(site.values, "pod.imagePullSecrets"):
+            # A test pod with that Secret would send the registry's credentials to another cluster.
+            progress.warn(f"{site.name} needs an image pull Secret, so it gets no test pod")
+        else:
+            remaining.append(site)
+    return remaining
 
 
 def _describe_ui_access(site: InstallationSite) -> str:
@@ -162,10 +186,11 @@ async def render_install_manifests(options: InstallOptions, folder: CredentialsF
         BadSettings, BadName: The options are invalid, or do not suit the clusters.
         ClusterError: A request to an API server failed.
     """
-    async with connect_to_clusters(options.clusters, target_only=options.target_only) as sites:
+    async with connect_to_clusters(options.clusters, target_only=options.target_only) as found:
+        sites = await apply_values_to_sites(found, options)
         options = _resolve_options(options, sites)
         joins = await check_federation(sites, folder)
-        layout, planned = await _plan(sites, options, folder, folder.list_clusters())
+        layout, planned = await _plan(found, sites, options, folder, folder.list_clusters())
         objects = {name: each.objects for name, each in planned.items()}
         kept = [note for each in planned.values() for note in each.kept]
         if layout.server:
@@ -186,6 +211,11 @@ async def render_install_manifests(options: InstallOptions, folder: CredentialsF
         "Plan (nothing was changed):",
         *(each.describe() for each in sorted(settings, key=lambda each: each.is_change)),
         *kept,
+        *(
+            f"{name}: delete {describe_object(each)}"
+            for name in planned
+            for each in planned[name].obsolete
+        ),
         *(f"Warning: {warning}" for warning in (*withheld, *warnings)),
     ]
     manifests = "".join(
@@ -210,24 +240,29 @@ async def _omit_switched_off(
 
 
 async def _plan(
+    found: Sequence[InstallationSite],
     sites: Sequence[InstallationSite],
     options: InstallOptions,
     folder: CredentialsFolder,
     earlier_clusters: Sequence[str],
 ) -> tuple[InstallLayout, dict[str, _SitePlan]]:
-    """Choose where NATS, the scheduler and the web UI run, and build each cluster's manifests."""
+    """Choose where NATS, the scheduler and the web UI run, and build each cluster's manifests.
+
+    `found` has the same clusters as `sites`, without the values of this command.
+    """
     layout = await choose_layout(sites, folder, options)
     check_nats_port(options.nats_port, layout.server, sites, folder)
     defaults = _build_objects_by_cluster(sites, layout, options, folder)
     plans = {}
-    for site in sites:
+    for before, site in zip(found, sites, strict=True):
         if options.proxy_secret:
             await check_proxy_secret(site, options.proxy_secret)
         objects, kept = await keep_changed_fields(site, defaults[site.name])
         warnings = [] if options.query_groups else await keep_query_access(site, objects)
-        for name in sorted({*options.open, *options.shared}):
+        for name in sorted({*options.open, *options.shared}) if site.has_agent else ():
             warnings += await keep_namespace_access(site, objects, name, earlier_clusters)
-        plans[site.name] = _SitePlan(objects, kept, warnings)
+        obsolete = list_obsolete_objects(before, defaults[site.name]) if options.values else []
+        plans[site.name] = _SitePlan(objects, kept, warnings, obsolete)
     return layout, plans
 
 
@@ -242,7 +277,7 @@ def _resolve_options(options: InstallOptions, sites: Sequence[InstallationSite])
 
 def _list_known_clusters(sites: Sequence[InstallationSite], folder: CredentialsFolder) -> list[str]:
     """Return the names of the given clusters and of all clusters that have NATS credentials."""
-    return sorted({*folder.list_clusters(), *(site.name for site in sites)})
+    return sorted({*folder.list_clusters(), *(site.name for site in sites if site.has_agent)})
 
 
 def _build_objects_by_cluster(
@@ -287,7 +322,7 @@ def _read_secrets(
     site: InstallationSite, layout: InstallLayout, folder: CredentialsFolder
 ) -> list[Json]:
     """Return the Secrets with the NATS credentials of the components that a cluster runs."""
-    members = [NatsMember(NatsRole.CLUSTER, site.name)]
+    members = [NatsMember(NatsRole.CLUSTER, site.name)] if site.has_agent else []
     if site in layout.schedulers:
         members.append(NatsMember(NatsRole.SCHEDULER, DEFAULT_MEMBER_NAME))
     if site in layout.ui_sites:
@@ -319,12 +354,17 @@ async def _check_site(
 async def _install_site(
     site: InstallationSite,
     options: InstallOptions,
-    objects: Sequence[Json],
+    plan: _SitePlan,
     secrets: Sequence[Json],
     progress: InstallProgress,
 ) -> None:
+    objects = plan.objects
+    # Delete first, because the next run cannot find these objects once the new values are recorded.
+    # Admission policies must stay until the RBAC rules that they restrict have been removed.
+    policies = [each for each in plan.obsolete if each["apiVersion"] == ADMISSION_API]
+    await delete_objects(site, [each for each in plan.obsolete if each not in policies])
     await remove_outdated_hold_lists(site)
-    await create_namespaces(site, [*options.open, *options.shared])
+    await create_namespaces(site, [*options.open, *options.shared] if site.has_agent else [])
     namespaces = [each for each in objects if each["kind"] == "Namespace"]
     # Apply the opened namespaces last, because their annotation records the granted access. If the
     # command failed after writing that annotation but before creating the RoleBinding, the next run
@@ -341,6 +381,7 @@ async def _install_site(
             if not is_optional or isinstance(error, Busy | Unreachable):
                 raise
             progress.warn(f"{error}\n{describe_missing_query_binding(site)}")
+    await delete_objects(site, policies)
     # Report the changes before the rollout, because they stay applied even if the rollout fails.
     for setting in compare_settings(site, objects):
         if setting.is_change:

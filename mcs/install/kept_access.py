@@ -127,7 +127,8 @@ def describe_missing_query_binding(site: InstallationSite) -> str:
     """Return the warning for a cluster that lacks the ClusterRoleBinding for `kubectl mcs`."""
     return (
         f"{site.name} has no ClusterRoleBinding {QUERIES_ROLE}, so ordinary users cannot use "
-        f"`kubectl mcs`. To allow a group, run: mcs install {site.context} --query-group GROUP"
+        f"`kubectl mcs`. To allow a group, run: mcs install {site.context} "
+        "--set 'agent.queryGroup={GROUP}'"
     )
 
 

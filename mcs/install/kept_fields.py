@@ -14,7 +14,9 @@ from collections.abc import Sequence
 from typing import Final, cast
 
 from mcs.deployment.kinds import get_kind_of_manifest
+from mcs.deployment.values.trees import Values
 from mcs.install.sites import InstallationSite
+from mcs.install.workload_values import is_field_given
 from mcs.kubernetes.drift import contains
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS
@@ -41,6 +43,7 @@ _SPEC_FIELDS: Final = {
 }
 _POD_FIELDS: Final = (
     *("nodeSelector", "priorityClassName", "terminationGracePeriodSeconds"),
+    *("affinity", "tolerations", "topologySpreadConstraints"),
     *("securityContext.runAsUser", "securityContext.fsGroup", "securityContext.seccompProfile"),
 )
 _PROBES: Final = ("startupProbe", "livenessProbe", "readinessProbe")
@@ -73,8 +76,12 @@ async def keep_changed_fields(
         kind, name = get_kind_of_manifest(manifest), metadata["name"]
         stored = await site.read_if_exists(kind, name, metadata.get("namespace", ""))
         _keep_platform_exclusions(manifest, stored)
-        kept = _keep_changed_defaults(manifest, stored)
-        if kind.name == NETWORK_POLICIES.name and stored:
+        kept = _keep_changed_defaults(manifest, stored, site.given_values)
+        if (
+            kind.name == NETWORK_POLICIES.name
+            and stored
+            and "foreignEgressPolicy" not in site.given_values
+        ):
             await _keep_egress_limits(site, get_dict(manifest, "spec"), stored)
         if kept:
             notes.append(f"{site.name}: kept your {', '.join(kept)} of {kind.name} {name}")
@@ -108,7 +115,7 @@ def _list_default_paths(manifest: Json) -> list[_Path]:
     return [path for path in paths if _look_up(manifest, path) is not None]
 
 
-def _keep_changed_defaults(manifest: Json, stored: Json) -> list[str]:
+def _keep_changed_defaults(manifest: Json, stored: Json, given: Values) -> list[str]:
     """Update `manifest` with the defaults that someone changed or removed in the cluster.
 
     `stored` is the installed object. Return the names of the affected fields, such as `resources`.
@@ -122,6 +129,8 @@ def _keep_changed_defaults(manifest: Json, stored: Json) -> list[str]:
     kept = []
     for path in paths:
         parent, field = cast(Json, _look_up(manifest, path[:-1])), path[-1]
+        if is_field_given(given, manifest, field):
+            continue
         default, value = parent[field], _look_up(stored, path)
         if value is None and field in applied_before:
             del parent[field]

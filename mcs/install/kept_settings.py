@@ -19,6 +19,7 @@ from mcs.deployment.settings_variables import (
     RESERVABLE_PERCENT_VARIABLE,
     format_option_name,
 )
+from mcs.deployment.values.chart import get_value, list_option_variables
 from mcs.errors import BadSettings
 from mcs.install.sites import NAMESPACE, InstallationSite
 from mcs.kubernetes.json_data import Json, get_dict, get_list
@@ -120,7 +121,7 @@ def keep_installed_settings(
     installed = site.deployments.get(str(metadata["name"]))
     if installed is None:
         return
-    container, current = _get_manifest_container(manifest), get_main_container(installed)
+    container, current = get_manifest_container(manifest), get_main_container(installed)
     container |= {field: current[field] for field in ("args", "resources") if current.get(field)}
     if keeps_image:
         container["image"] = _get_kept_image(site, installed)
@@ -131,9 +132,8 @@ def keep_installed_settings(
         get_dict(manifest, "spec")["replicas"] = installed.spec.replicas
     # Keep the environment variables in their installed order. A different order would change the
     # pod template and restart the pods.
-    _merge_variables(
-        container, (each for each in get_list(current, "env") if each["name"] in _KEPT_VARIABLES)
-    )
+    kept = {*_KEPT_VARIABLES, *list_option_variables(installed.metadata.name)}
+    _merge_variables(container, (each for each in get_list(current, "env") if each["name"] in kept))
 
 
 def configure_nats_connection(
@@ -147,7 +147,7 @@ def configure_nats_connection(
     `proxy_secret` names the Secret that contains `HTTPS_PROXY`. Pass "" for no HTTP proxy, or None
     to keep the installed setting.
     """
-    metadata, container = get_dict(manifest, "metadata"), _get_manifest_container(manifest)
+    metadata, container = get_dict(manifest, "metadata"), get_manifest_container(manifest)
     url = next((each for each in get_list(container, "env") if each["name"] == "MCS_NATS"), None)
     if url is None:
         return
@@ -156,8 +156,12 @@ def configure_nats_connection(
     recorded = (model.metadata.annotations if model else None) or {}
     annotations = get_dict(metadata, "annotations")
     annotations[_NATS_URL_ANNOTATION] = url["value"]
+    if "nats" in site.given_values:
+        # The chart's default works in only one cluster, so it stands for the federation's address.
+        if (given := get_value(site.given_values, "nats")) not in {"", get_value({}, "nats")}:
+            url["value"] = given
     # Keep a URL that an administrator set, such as a wss:// URL, until the address of NATS changes.
-    if recorded.get(_NATS_URL_ANNOTATION) == url["value"]:
+    elif recorded.get(_NATS_URL_ANNOTATION) == url["value"]:
         url["value"] = read_literal_variables(model).get("MCS_NATS", url["value"])
     before = recorded.get(_PROXY_ANNOTATION, "")
     after = before if proxy_secret is None else proxy_secret
@@ -184,7 +188,7 @@ def change_variables(site: InstallationSite, manifest: Json, variables: Mapping[
     for variable in variables:
         check_variable_is_editable(site, name, variable)
     entries: list[Json] = [{"name": key, "value": value} for key, value in variables.items()]
-    _merge_variables(_get_manifest_container(manifest), entries)
+    _merge_variables(get_manifest_container(manifest), entries)
 
 
 def check_variable_is_editable(site: InstallationSite, name: str, variable: str) -> None:
@@ -215,6 +219,7 @@ def _merge_variables(container: Json, entries: Iterable[Json]) -> None:
     container["env"] = list(by_name.values())
 
 
-def _get_manifest_container(manifest: Json) -> Json:
+def get_manifest_container(manifest: Json) -> Json:
+    """Return the only container in the manifest of a Deployment or a StatefulSet."""
     template = get_dict(get_dict(manifest, "spec"), "template")
     return get_list(get_dict(template, "spec"), "containers")[0]

@@ -50,7 +50,8 @@ async def wait_for_clusters_to_join(
 
         await poll_until_ready(progress, "federation", poll, _TIMEOUT_S)
     verb = "is" if len(sites) == 1 else "are"
-    progress.done(f"{', '.join(site.name for site in sites)} {verb} in the federation")
+    if sites:
+        progress.done(f"{', '.join(site.name for site in sites)} {verb} in the federation")
     if state.policy.weights and not state.policy.fair_sharing:
         progress.warn(WEIGHTS_NEED_FAIR_SHARING)
     members = [state.membership.members[site.name] for site in sites]

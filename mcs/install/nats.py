@@ -28,6 +28,8 @@ from mcs.deployment.nats_server import (
     list_initial_members,
 )
 from mcs.deployment.permissions import AGENT_APP
+from mcs.deployment.values.chart import get_value
+from mcs.deployment.values.trees import Values
 from mcs.errors import BadSettings, LogError, McsError, NotFound, NotReady
 from mcs.install.federation_identity import check_nats_host
 from mcs.install.kept_fields import keep_changed_fields
@@ -37,6 +39,7 @@ from mcs.install.ownership import describe_object_owner
 from mcs.install.rollouts import read_last_warning, wait_for_workloads
 from mcs.install.sites import InstallationSite, connect_to_clusters
 from mcs.install.waiting import POLL_S, InstallProgress, poll_until_ready
+from mcs.install.workload_values import apply_nats_values
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import NODES, SERVICES, Service
 from mcs.kubernetes.objects.service_address import (
@@ -58,17 +61,23 @@ _LOOPBACK_HOSTS: Final = {"127.0.0.1", "localhost", "::1"}
 _ADDRESS_KINDS: Final = ("Namespace", "Service")
 
 
-async def find_cluster_hosting_nats(sites: Iterable[InstallationSite]) -> InstallationSite | None:
+async def find_cluster_hosting_nats(
+    sites: Iterable[InstallationSite], *, includes_chart: bool = False
+) -> InstallationSite | None:
     """Return the cluster in which mcs installed NATS, or None.
 
-    A server that something else manages, such as the official Helm chart, does not count.
+    A server that something else manages, such as the official Helm chart, does not count. The
+    server of the mcs chart counts only if `includes_chart` is true.
 
     Raises:
         ClusterError: A request to an API server failed.
     """
     for site in sites:
         service = await _read_service(site)
-        if service is not None and not describe_object_owner(service.metadata):
+        if service is None:
+            continue
+        is_own = (service.metadata.labels or {}).get("app.kubernetes.io/part-of") == "mcs"
+        if not describe_object_owner(service.metadata) or (includes_chart and is_own):
             return site
     return None
 
@@ -200,10 +209,20 @@ async def plan_nats_objects(
     service = await site.read_if_exists(SERVICES, NATS_SERVICE, SERVER_NAMESPACE)
     ports = (cast(int, each["port"]) for each in get_list(get_dict(service, "spec"), "ports"))
     fixed_user = site.platform is not Platform.OPENSHIFT or await _runs_as_fixed_user(site)
-    objects = build_nats_objects(
-        exposed=True, checksum=checksum, port=port or next(ports, PORT), fixed_user=fixed_user
+    objects = build_nats_manifests(
+        site.values, checksum=checksum, port=port or next(ports, PORT), fixed_user=fixed_user
     )
     return await keep_changed_fields(site, objects)
+
+
+def build_nats_manifests(
+    values: Values, *, port: int, checksum: str = "", fixed_user: bool = True
+) -> list[Json]:
+    """Build the objects of the NATS server with the values under `natsServer`."""
+    fixed_user = fixed_user and not get_value(values, "natsServer.openshift")
+    objects = build_nats_objects(exposed=True, checksum=checksum, port=port, fixed_user=fixed_user)
+    apply_nats_values(values, objects[-1])
+    return objects
 
 
 async def _runs_as_fixed_user(site: InstallationSite) -> bool:

@@ -83,7 +83,7 @@ def format_nats_update_instructions(folder: CredentialsFolder) -> str:
     except BadSettings as error:
         apply = str(error)
     return (
-        f"- with `mcs manifests nats`: {apply}\n"
+        f"- with one server in Kubernetes: {apply}\n"
         f"- with the Helm chart: helm upgrade … --values {folder.server}/values.json, then "
         "apply the same Secret, and run kubectl rollout restart statefulset nats\n"
         f"- otherwise: copy the files in {folder.server} to the server, and (re)start it\n"

@@ -58,12 +58,12 @@ def check_nats_port(
         return
     if server is None and not folder.server_kube_context:
         raise BadSettings(
-            "--nats-port does not apply to a NATS server that you run yourself: change the "
+            "natsServer.port does not apply to a NATS server that you run yourself: change the "
             f"server's port, and run `mcs nats init --port {port}`"
         )
     if omitted := sorted({*folder.list_clusters()} - {site.name for site in sites}):
         raise BadSettings(
-            "--nats-port changes the address of NATS for all clusters: also name "
+            "natsServer.port changes the address of NATS for all clusters: also name "
             f"{', '.join(omitted)}"
         )
 
@@ -103,7 +103,7 @@ def list_option_warnings(
     if "score" in options.policy:
         for name in _list_preferred_clusters(str(options.policy["score"])):
             if name not in known:
-                yield f"--score prefers {name}, but the federation has no such cluster yet"
+                yield f"The policy prefers {name}, but the federation has no such cluster yet"
     yield from describe_unknown_sources(merge_weights(options.policy.get("weights", {})), known)
     for site in sites:
         agent = site.deployments.get(AGENT_APP)

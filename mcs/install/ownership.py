@@ -86,7 +86,7 @@ async def check_no_foreign_owners(site: InstallationSite, objects: Sequence[Json
         raise NotReady(
             f"{site.name} has {', '.join(foreign)}, and mcs does not overwrite objects that "
             "another controller owns: rename or delete the conflicting objects, or have their "
-            "owner install mcs from YAML (`mcs manifests`)"
+            "owner install mcs from the Helm chart"
         )
 
 

@@ -13,7 +13,6 @@ from mcs.deployment.manifests import (
     build_scheduler_objects,
     build_ui_objects,
 )
-from mcs.deployment.nats_server import get_default_secret_name
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.settings_variables import (
     RESERVABLE_PERCENT_VARIABLE,
@@ -24,6 +23,8 @@ from mcs.deployment.settings_variables import (
     format_policy_variables,
 )
 from mcs.deployment.shared_namespaces import build_open_namespace, build_shared_namespace_objects
+from mcs.deployment.values.chart import GROUP_BY_APP, build_monitoring_objects, get_value
+from mcs.deployment.values.trees import Values, find_value, mentions_value
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.install.kept_settings import (
     change_variables,
@@ -35,6 +36,7 @@ from mcs.install.kept_settings import (
 )
 from mcs.install.shared_storage import add_storage_labels
 from mcs.install.sites import NAMESPACE, InstallationSite
+from mcs.install.workload_values import apply_deployment_values
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.names import RELAY_APP
 from mcs.settings import SOURCE
@@ -66,6 +68,7 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
         proxy_secret: The name of the Secret with `HTTPS_PROXY`, "" for no HTTP proxy, or None to
             keep the installed setting.
         query_groups: The groups that may use `kubectl mcs`. If empty, access does not change.
+        values: The values of the Helm chart for which there is no other attribute.
     """
 
     clusters: Sequence[str]
@@ -83,6 +86,7 @@ class InstallOptions(msgspec.Struct, frozen=True, kw_only=True):
     nats_port: int | None = None
     proxy_secret: str | None = None
     query_groups: Sequence[str] = ()
+    values: Values = {}
 
 
 def build_cluster_manifests(
@@ -100,7 +104,7 @@ def build_cluster_manifests(
     The Deployments keep each installed setting that the options do not name.
 
     Args:
-        site: The cluster, which always gets an agent.
+        site: The cluster, with its values.
         options: The options of `mcs install`.
         url: The URL at which pods reach NATS.
         scheduler: Whether to include the scheduler.
@@ -114,30 +118,53 @@ def build_cluster_manifests(
     image = choose_image(site, sites) if options.image is None else options.image
     agent = site.deployments.get(AGENT_APP)
     replicas = options.replicas or (agent.spec.replicas if agent else 0) or _DEFAULT_REPLICAS
+    values = site.values
 
     def settings(process: str) -> DeploymentSettings:
         return DeploymentSettings(
             image=image,
             namespace=NAMESPACE,
             nats=url,
-            nats_secret=get_default_secret_name(process),
+            nats_secret=get_value(values, f"{process}.natsSecret"),
             replicas=replicas,
             domain=site.domain,
+            service_monitor=get_value(values, "serviceMonitor"),
+            foreign_egress_policy=get_value(values, "foreignEgressPolicy"),
         )
 
     peers = [name for name in known if name != site.name]
-    relay = options.relay or site.relay or bool(options.shared)
     objects = [
         *(build_scheduler_objects(settings("scheduler")) if scheduler else []),
         *(build_ui_objects(settings("ui")) if ui else []),
+        *(_build_member_objects(site, options, settings("agent"), peers) if site.has_agent else []),
+        *build_monitoring_objects(values, NAMESPACE),
+    ]
+    for manifest in objects:
+        if manifest["kind"] == "Deployment":
+            _configure_deployment(site, manifest, options)
+    return objects
+
+
+def _build_member_objects(
+    site: InstallationSite, options: InstallOptions, settings: DeploymentSettings, peers: list[str]
+) -> list[Json]:
+    """Build the objects of the agent and the relay, and the namespaces that accept pods."""
+    values, installed = site.values, read_literal_variables(site.deployments.get(AGENT_APP))
+    refuses = installed.get("MCS_REFUSE_WHILE_AWAY") == "true"
+    if mentions_value(site.given_values, "agent.refuseWhileAway"):
+        refuses = get_value(site.given_values, "agent.refuseWhileAway")
+    objects = [
         *build_agent_objects(
-            settings("agent"),
+            settings,
             cluster=site.name,
             roles=site.roles,
-            relay=relay,
+            relay=options.relay or site.relay or bool(options.shared),
             query_groups=options.query_groups,
-            skip_volume_policy=site.rejects_volume_policy,
-            refuse_while_away=read_literal_variables(agent).get("MCS_REFUSE_WHILE_AWAY") == "true",
+            own_certificate=not get_value(values, "agent.foreignCertificate"),
+            api_servers=get_value(values, "agent.apiServer"),
+            skip_volume_policy=site.rejects_volume_policy
+            or get_value(values, "agent.skipVolumePolicy"),
+            refuse_while_away=refuses,
         ),
         *(build_open_namespace(name, peers) for name in options.open if name not in options.shared),
         *(
@@ -148,15 +175,16 @@ def build_cluster_manifests(
     ]
     if options.share_storage and SOURCE in site.roles:
         add_storage_labels(objects, {*options.open, *options.shared}, peers)
-    for manifest in objects:
-        if manifest["kind"] == "Deployment":
-            _configure_deployment(site, manifest, options)
     return objects
 
 
 def _configure_deployment(site: InstallationSite, manifest: Json, options: InstallOptions) -> None:
     """Give a Deployment its installed settings, and then the settings that the options name."""
     name = get_dict(manifest, "metadata")["name"]
+    # A Deployment that was scaled to zero for maintenance returns to its recorded replicas.
+    replicas = find_value(site.values, f"{GROUP_BY_APP.get(str(name))}.replicas")
+    if replicas and options.replicas is None:
+        get_dict(manifest, "spec")["replicas"] = replicas
     keep_installed_settings(
         site,
         manifest,
@@ -164,6 +192,7 @@ def _configure_deployment(site: InstallationSite, manifest: Json, options: Insta
         keeps_replicas=options.replicas is None or name not in _REPLICATED_APPS,
     )
     configure_nats_connection(site, manifest, options.proxy_secret)
+    apply_deployment_values(site, manifest)
     if name == SCHEDULER_APP:
         weights = read_literal_variables(site.deployments.get(SCHEDULER_APP)).get(WEIGHT_VARIABLE)
         change_variables(site, manifest, format_policy_variables(options.policy, weights or ""))

@@ -50,6 +50,17 @@ def add_storage_labels(objects: list[Json], names: Collection[str], peers: Seque
             metadata["labels"] = get_dict(metadata, "labels") | labels
 
 
+def build_storage_policy(keys: Keys, sources: Sequence[str]) -> Json:
+    """Build a TenancyPolicy that offers all StorageClasses to `sources`."""
+    kind = get_tenancy_policy_kind(keys)
+    return {
+        "apiVersion": kind.api,
+        "kind": kind.name,
+        "metadata": {"name": POLICY_NAME},
+        "spec": {"sources": {name: {"storage": {"classes": [ANY_CLASS]}} for name in sources}},
+    }
+
+
 async def plan_storage_grant(site: InstallationSite, clusters: Collection[str]) -> StorageGrant:
     """Decide which of the federation's `clusters` get storage in a cluster. Change nothing."""
     if TARGET not in site.roles:
@@ -111,13 +122,12 @@ async def grant_storage(
 
 async def _write_grant(site: InstallationSite, grant: StorageGrant) -> None:
     kind = get_tenancy_policy_kind(Keys(site.domain))
-    spec = {"sources": {name: {"storage": {"classes": [ANY_CLASS]}} for name in grant.added}}
+    policy = build_storage_policy(Keys(site.domain), grant.added)
     if grant.added and grant.version:
-        patch: Json = {"metadata": {"resourceVersion": grant.version}, "spec": spec}
+        patch: Json = {"metadata": {"resourceVersion": grant.version}, "spec": policy["spec"]}
         await site.api.patch(kind, POLICY_NAME, patch)
     elif grant.added:
-        header = {"apiVersion": kind.api, "kind": kind.name}
-        await site.api.create(kind, {**header, "metadata": {"name": POLICY_NAME}, "spec": spec})
+        await site.api.create(kind, policy)
     # Write the annotation after the policy. If an interrupted run left only the annotation, the
     # next run would treat the missing `storage` as revoked by the administrator.
     if grant.handled:

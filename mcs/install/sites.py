@@ -7,12 +7,16 @@ from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any, Final, NamedTuple, cast
 
+import msgspec
+
 from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
 from mcs.adapters.kubernetes.configuration import list_context_names
 from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.manifests import RELAY_VARIABLE, parse_agent_roles
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import SOURCE_AND_TARGET
+from mcs.deployment.values.chart import get_value
+from mcs.deployment.values.trees import Values, merge_values
 from mcs.errors import BadName, BadSettings, NotFound
 from mcs.install.volume_policy import is_volume_policy_rejected
 from mcs.kubernetes.json_data import Json
@@ -25,6 +29,13 @@ from mcs.runtime.platforms import read_platform
 from mcs.settings import SOURCE, TARGET
 
 NAMESPACE: Final = "mcs-system"
+VALUES_ANNOTATION: Final = "multicluster-scheduler/values"
+"""The annotation in which each Deployment records the values of earlier runs."""
+# These values are not recorded, because later runs derive them from the installed objects.
+_DERIVED_VALUES: Final = (
+    *("nats", "domain", "agent.roles", "agent.refuseWhileAway"),
+    *("relay.enabled", "ui.enabled", "natsServer.enabled"),
+)
 
 
 class InstallationSite(NamedTuple):
@@ -40,6 +51,7 @@ class InstallationSite(NamedTuple):
         deployments: The Deployments that were in the namespace of mcs at the start, by name.
         platform: The Kubernetes distribution of the cluster.
         rejects_volume_policy: Whether the cluster rejects the policy `mcs-guest-volumes`.
+        given_values: The values of the current command.
     """
 
     name: str
@@ -51,6 +63,35 @@ class InstallationSite(NamedTuple):
     deployments: Mapping[str, ReplicatedWorkload] = {}
     platform: Platform = Platform.OTHER
     rejects_volume_policy: bool = False
+    given_values: Values = {}
+
+    @property
+    def recorded_values(self) -> Values:
+        """The values of earlier runs, from the agent's Deployment or else from any other."""
+        for name in sorted(self.deployments, key=lambda each: each != AGENT_APP):
+            if text := (self.deployments[name].metadata.annotations or {}).get(VALUES_ANNOTATION):
+                try:
+                    return msgspec.json.decode(text, type=dict[str, Any])
+                except msgspec.DecodeError as error:
+                    raise BadSettings(
+                        f"the annotation {VALUES_ANNOTATION} of the Deployment {name} in "
+                        f"{self.name} is invalid ({error}): correct or remove the annotation"
+                    ) from None
+        return {}
+
+    @property
+    def values(self) -> Values:
+        """The values to record, which combine earlier runs and the current command."""
+        values = merge_values(self.recorded_values, self.given_values)
+        for name in _DERIVED_VALUES:
+            group, _, key = name.rpartition(".")
+            (values.get(group, {}) if group else values).pop(key, None)
+        return values
+
+    @property
+    def has_agent(self) -> bool:
+        """Whether the cluster is to run an agent, and not only the scheduler or the web UI."""
+        return bool(get_value(self.values, "agent.enabled"))
 
     async def read_if_exists(self, kind: Kind[Any], name: str, namespace: str = "") -> Json:
         """Return an object with all of its fields, or an empty dictionary if it is missing."""
@@ -183,6 +224,6 @@ def resolve_cluster_roles(
     if target_only and installed and SOURCE in roles:
         raise BadSettings(
             f"{context} is already installed as a source. To use it only as a target, first run: "
-            f"mcs uninstall {context}"
+            f"mcs uninstall {context}\nTo change it in place, pass --set 'agent.roles={{target}}'"
         )
     return (TARGET,) if target_only else roles

@@ -118,7 +118,7 @@ async def uninstall(
     """
     async with connect_to_clusters(clusters) as sites:
         names = {site.name for site in sites}
-        server = await find_cluster_hosting_nats(sites)
+        server = await find_cluster_hosting_nats(sites, includes_chart=True)
         # The folder may be from another federation, whose clusters can have the same names.
         for site in sites if folder.exists() else ():
             if not all((await compare_credentials(site, folder)).values()):
@@ -149,7 +149,7 @@ async def uninstall(
         return sorted(names)
 
 
-async def _list_pods_by_role(site: InstallationSite) -> dict[PodRole, list[Pod]]:
+async def list_pods_by_role(site: InstallationSite) -> dict[PodRole, list[Pod]]:
     """List all pods of a cluster, grouped by their role in mcs."""
     nodes = {
         each.metadata.name
@@ -169,7 +169,7 @@ async def check_nothing_needs_mcs(sites: Sequence[InstallationSite]) -> None:
     """Raise `BadSettings` if claims, or pods other than test pods, depend on mcs."""
     names, claims, problems = [], [], []
     for site in sites:
-        by_role = await _list_pods_by_role(site)
+        by_role = await list_pods_by_role(site)
         names += [
             f"{site.name} {pod.metadata.namespace}/{pod.metadata.name}"
             for pod in (*by_role[PodRole.PROXY], *by_role[PodRole.DELEGATE])
@@ -226,7 +226,7 @@ async def remove_from_cluster(site: InstallationSite, progress: InstallProgress)
     options = InstallOptions(clusters=(), image="", relay=True)
     objects = build_cluster_manifests(site, options, url="", scheduler=True, known=())
     await _remove_agent_and_policies(site, objects, progress)
-    pods = await _list_pods_by_role(site)
+    pods = await list_pods_by_role(site)
     await delete_and_wait(site, PODS, pods[PodRole.DELEGATE], progress)
     for kind, label in _list_agent_created_kinds(Keys(site.domain)):
         items = (await site.api.list(kind, labels=label)).items

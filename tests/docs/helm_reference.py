@@ -17,9 +17,10 @@ HEAD = """\
 
 <!-- Do not edit this page. To regenerate it, see docs/contributing/documentation.md. -->
 
-This page lists all values of the Helm chart in `deploy/helm/mcs`.
-To install the chart, see [Install with Helm](../installation/helm.md).
-Helm rejects unknown values, so a misspelled name causes an error.
+This page lists the values of `mcs install` and of the [Helm chart](../installation/helm.md).
+Both tools reject unknown values, so a misspelled name causes an error.
+The tables show the chart's defaults.
+`mcs install` chooses `nats`, `agent.cluster`, `scheduler.enabled` and `natsServer.enabled` itself.
 
 Each value under `options` and `policy` sets the [command-line option](cli.md) of the same name.
 For example, `scheduler.policy.lostAfter` sets `mcs scheduler --lost-after`.
@@ -37,9 +38,10 @@ SECTIONS = {
         "The values under `scheduler.policy` apply to the whole federation."
     ),
     "queryServer": (
-        "## Query server\n\nThe [query server](../administration/query-server.md) is installed "
+        "## Query server\n\nThe query server is installed "
         "with the scheduler, and uses `scheduler.natsSecret`."
     ),
+    "natsServer": "## NATS server\n\nThese values configure the single NATS server.",
     "ui": "## Web UI\n\nEnable the web UI in one cluster that can reach NATS.",
 }
 

@@ -12,16 +12,17 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 import yaml
 
+import mcs
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import BadSettings
 from mcs.install import install as installation
 from mcs.install import nats
 from mcs.install.kept_access import GRANTED_ANNOTATION
-from mcs.install.plan import InstallOptions
 from mcs.install.uninstall import uninstall
 from mcs.kubernetes.objects.service_address import ServiceAddress
 from mcs.names import EXEC_ROLE, SOURCE_LABELS, TARGET_LABELS
+from tests.install.given_values import parse_options
 from tools.cluster.controlplane import ControlPlane
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.in_order]
@@ -89,8 +90,8 @@ def install(plane, folder, monkeypatch):
         lambda service: ServiceAddress("127.0.0.2", service["spec"]["ports"][0]["port"]),
     )
 
-    async def run(credentials=folder, **options):
-        progress, options = Mock(), InstallOptions(clusters=[f"c1={context}"], **options)
+    async def run(credentials=folder, values="", **options):
+        progress, options = Mock(), parse_options(values, clusters=[f"c1={context}"], **options)
         await installation.install(options, credentials, progress)
         return "\n".join(call.args[0] for call in progress.warn.call_args_list)
 
@@ -122,10 +123,10 @@ def update(folder, **changes):
 
 
 async def test_a_cluster_that_forbids_bindings_for_all_users_can_bind_a_group(plane, install):
-    assert "--query-group" in await install()
+    assert "agent.queryGroup" in await install()
 
     await install(query_groups=["developers"])
-    assert "--query-group" not in await install()
+    assert "agent.queryGroup" not in await install()
     binding = await read(plane, "clusterrolebinding mcs-queries")
     assert [each["name"] for each in binding["subjects"]] == ["developers"]
 
@@ -205,6 +206,82 @@ async def test_an_unchanged_default_follows_the_version_of_mcs(plane, install, m
     assert scheduler["spec"]["template"]["spec"]["nodeSelector"] == {"new": "a"}
 
 
+async def read_pod(plane, name="mcs-agent", kind="Deployment"):
+    return (await read_specs(plane))[kind, name]["spec"]["template"]["spec"]
+
+
+async def test_values_override_earlier_edits_and_survive_a_rerun_and_an_upgrade(
+    plane, folder, install, monkeypatch
+):
+    await install(
+        values="pod.nodeSelector.pool=mcs,pod.tolerations[0].operator=Exists,agent.replicas=3,"
+        "agent.clusterLabels.a=1,agent.options.heartbeat=2,agent.resources.limits.memory=1Gi,"
+        "agent.apiServer={10.0.0.0/28},agent.refuseWhileAway=true,foreignEgressPolicy=true,"
+        "natsServer.image=other.test/nats:2,ui.options.logLevel=debug,dashboard=true"
+    )
+    specs = await read_specs(plane)
+    assert (await read_pod(plane))["nodeSelector"]["pool"] == "mcs"
+    assert "other.test" in str(await read_pod(plane, "nats", "StatefulSet"))
+    assert specs["NetworkPolicy", "mcs-agent"]["spec"]["policyTypes"] == ["Ingress"]
+
+    await install()
+    await nats.update_nats_server(folder, Mock())
+    assert await read_specs(plane) == specs
+
+    upgraded = str(specs).replace(mcs.IMAGE, "mcs:9")
+    monkeypatch.setattr(mcs, "IMAGE", "mcs:9")
+    await install()
+    assert str(await read_specs(plane)) == upgraded
+
+
+async def test_a_later_edit_is_kept_and_a_dry_run_shows_it(plane, folder, install):
+    await plane.kubectl("-n", "mcs-system", "set", "env", "deploy/mcs-agent", "MCS_HEARTBEAT=3")
+    await install()
+    options = parse_options("dashboard=false", clusters=[folder.server_kube_context])
+
+    plan = await installation.render_install_manifests(options, folder)
+
+    assert "# c1: agent.options.heartbeat: 3 (unchanged)\n" in plan
+    assert "# c1: dashboard: true -> false\n" in plan
+    assert "# c1: delete ConfigMap mcs-system/mcs-dashboard\n" in plan
+
+
+async def test_a_new_component_gets_earlier_values_and_values_can_be_removed(plane, install):
+    await install(values="ui.enabled=true")
+    pod = await read_pod(plane, "mcs-ui")
+    assert pod["tolerations"] == [{"operator": "Exists"}]
+    assert {"name": "MCS_LOG_LEVEL", "value": "debug"} in pod["containers"][0]["env"]
+
+    await install(
+        values="ui.enabled=false,dashboard=null,pod.tolerations=null,agent.replicas=null,"
+        "agent.options.heartbeat=null,agent.apiServer=null,agent.refuseWhileAway=null,"
+        "relay.enabled=false"
+    )
+
+    specs, pod = await read_specs(plane), await read_pod(plane)
+    assert not {"mcs-ui", "mcs-relay"} & {name for _, name in specs}
+    assert specs["Deployment", "mcs-agent"]["spec"]["replicas"] == 2
+    assert {"name": "MCS_HEARTBEAT"} in pod["containers"][0]["env"]
+    assert not any(each in str(specs) for each in ("tolerations'", "ipBlock", "MCS_REFUSE"))
+    assert "mcs-dashboard" not in await plane.kubectl("-n", "mcs-system", "get", "configmaps")
+    await plane.kubectl("wait", "--for=delete", "namespace/mcs-system-stand-ins", "--timeout=2m")
+
+
+@pytest.mark.parametrize(
+    ("values", "message"),
+    [
+        ("alerts=true", "lacks the CRDs of Prometheus Operator"),
+        ("domain=example.com", "cannot change domain"),
+        ("agent.enabled=false", "First run: mcs uninstall"),
+        ("scheduler.enabled=false", "needs a scheduler"),
+        ("natsServer.enabled=false", "needs a NATS server"),
+    ],
+)
+async def test_values_that_would_break_the_installation_are_refused(install, values, message):
+    with pytest.raises(BadSettings, match=message):
+        await install(values=values)
+
+
 @pytest.mark.parametrize("name", ["recorded", "older"])
 async def test_revoked_namespace_access_stays_revoked(plane, folder, install, name):
     async def read_access():
@@ -222,6 +299,9 @@ async def test_revoked_namespace_access_stays_revoked(plane, folder, install, na
 
     assert "stays restricted" in await install(shared=[name])
     await install(open=[name])
+    assert "stays restricted" in await install(values=f"agent.shareNamespace={{{name}}}")
+    with pytest.raises(BadSettings, match="needs the relay"):
+        await install(values="relay.enabled=false")
     assert await read_access() == restricted
 
     await plane.kubectl("annotate", "--overwrite", "namespace", name, f"{GRANTED_ANNOTATION}=")

@@ -87,7 +87,7 @@ async def test_a_second_install_changes_the_given_settings_and_keeps_all_others(
     assert "The weights have no effect" in output
     assert labels == {"c1": {"country": "de", "price": "3"}, "c2": {}}
     assert pools == {("c1", "cpu"): 3}
-    assert "✓ c1: policy --score: cheapest -> binpack\n" in output
+    assert "✓ c1: scheduler.policy.score: cheapest -> binpack\n" in output
     assert "✓ c2: label country: de -> <none>\n" in output
     assert "image" not in output
     assert await run_pod(clusters, "second", "kind-c2", {"country": "de"}) == "mcs-c1"

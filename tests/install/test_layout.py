@@ -11,11 +11,12 @@ from mcs.deployment.nats_server import list_initial_members
 from mcs.errors import BadSettings
 from mcs.events.decisions import Policy
 from mcs.install import layout
-from mcs.install.plan import InstallOptions
+from mcs.install.site_values import apply_values
 from mcs.install.sites import InstallationSite
 from mcs.kubernetes.status.rollout import ReplicatedWorkload
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.adapters.archive.exports import export_to_folder
+from tests.install.given_values import parse_options
 from tests.log_builder import World, node
 from tests.support.logs import WorldLog
 
@@ -27,7 +28,7 @@ def build_site(name, *deployments):
     return InstallationSite(name, name, MemoryCluster(name, SystemClock()), deployments=installed)
 
 
-async def choose(tmp_path, monkeypatch, sites, *, silent_s=0, policy=None):
+async def choose(tmp_path, monkeypatch, sites, *, silent_s=0, policy=None, values=""):
     """Call `choose_layout` with an event log whose last decision is `silent_s` seconds old."""
     world = World(policy=Policy(score="binpack", reserve_after_s=1800, lost_after_s=120))
     world.join("a", node())
@@ -40,9 +41,33 @@ async def choose(tmp_path, monkeypatch, sites, *, silent_s=0, policy=None):
     folder = CredentialsFolder(tmp_path / "nats")
     members = list_initial_members(["a", "b"])
     folder.update(dt.datetime.now(dt.UTC), add=members, server_hosts=["nats.example.com"])
-    return await layout.choose_layout(
-        sites, folder, InstallOptions(clusters=(), policy=policy or {})
+    options = parse_options(values, policy=policy or {})
+    sites = [apply_values(site, options) for site in sites]
+    return await layout.choose_layout(sites, folder, options)
+
+
+async def test_values_add_a_scheduler_and_the_web_ui_to_one_cluster(tmp_path, monkeypatch):
+    sites = [build_site("b"), build_site("c")]
+
+    chosen = await choose(
+        tmp_path, monkeypatch, sites, values="scheduler.enabled=true,ui.enabled=true"
     )
+
+    assert [site.name for site in (*chosen.schedulers, *chosen.ui_sites)] == ["b", "b"]
+    assert chosen.recorded_policy["score"] == "binpack"
+
+
+@pytest.mark.parametrize(
+    ("values", "message"),
+    [
+        ("scheduler.options.keep=7d", "none of the named clusters runs the scheduler"),
+        ("natsServer.image=nats:3", "cannot apply natsServer"),
+        ("agent.enabled=false", "would run no component"),
+    ],
+)
+async def test_values_without_an_effect_are_refused(tmp_path, monkeypatch, values, message):
+    with pytest.raises(BadSettings, match=message):
+        await choose(tmp_path, monkeypatch, [build_site("b")], values=values)
 
 
 async def test_installed_schedulers_stay_in_their_clusters_even_if_another_is_named_first(

@@ -80,9 +80,9 @@ def test_a_weight_changes_only_its_own_team():
 
     assert get_variables(plan(site, policy=policy)[SCHEDULER])["MCS_WEIGHT"] == "a/ml=3 b=5"
     assert [line.partition(": ")[2] for line in list_changes(site, policy=policy)] == [
-        "policy --weight a: 2 -> <none>",
-        "policy --weight b: 4 -> 5",
-        "policy --fair-sharing: <none> -> true",
+        "scheduler.policy.weights.a: 2 -> <none>",
+        "scheduler.policy.weights.b: 4 -> 5",
+        "scheduler.policy.fairSharing: <none> -> true",
     ]
 
 
@@ -133,7 +133,7 @@ def test_only_the_named_labels_pools_and_policy_values_change():
     assert agent["MCS_POOL"] == "b=4cpu,max=1 c=8cpu,max=2,gpu=yes:NoSchedule"
     assert (scheduler["MCS_SCORE"], scheduler["MCS_LOST_AFTER"]) == ("spread", "60")
     assert list_changes(site, **options) == [
-        "c1: policy --score: auto -> spread",
+        "c1: scheduler.policy.score: auto -> spread",
         "c1: label price: 3 -> 4",
         "c1: label tier: gold -> <none>",
         'c1: label in/val/id: "" -> <none>',
@@ -199,7 +199,7 @@ def test_options_that_have_no_effect_cause_warnings():
     assert list(list_option_warnings(options, [site], ["c1"])) == [
         "There is no label prize to remove in c1",
         "There is no node pool price to remove in c1",
-        "--score prefers c9, but the federation has no such cluster yet",
+        "The policy prefers c9, but the federation has no such cluster yet",
     ]
 
 

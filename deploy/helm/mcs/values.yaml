@@ -26,7 +26,7 @@ alerts: false
 # Add a ConfigMap with the dashboard, which Grafana's sidecar loads.
 dashboard: false
 
-# Pod spec fields for all pods: affinity, imagePullSecrets, nodeSelector, priorityClassName,
+# Pod spec fields for all mcs pods: affinity, imagePullSecrets, nodeSelector, priorityClassName,
 # tolerations, topologySpreadConstraints.
 pod: {}
 
@@ -56,6 +56,12 @@ agent:
   # Omit the admission policy mcs-guest-volumes, which GKE Autopilot rejects. Other clusters can
   # then use only the StorageClasses that you label for them.
   skipVolumePolicy: false
+  # Namespaces in which to enable mcs, and to accept pods from all clusters.
+  openNamespace: []
+  # Let other clusters store the volumes of the namespaces in shareNamespace and openNamespace, and
+  # offer all StorageClasses to them. With Helm, set this value in an upgrade, because the
+  # TenancyPolicy needs the CRD of the release.
+  shareStorage: false
   # Roles of this cluster. Elected pods are created in a source, and run in a target.
   roles: [source, target]
   # Labels of this cluster, such as {country: de, price: 3}. Pods select clusters by label in the
@@ -237,3 +243,18 @@ ui:
     # listen: 127.0.0.1:8440
     # Minimum level of log lines.
     # logLevel: info
+
+# A single NATS server behind a load balancer, in the namespace mcs-nats.
+natsServer:
+  enabled: false
+  # Container image of nats-server.
+  image: nats:2.15.1
+  # Port of the Service. Use 443 if firewalls allow no other port.
+  port: 4222
+  # Omit the user and group IDs, which OpenShift assigns itself.
+  openshift: false
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 512Mi}
+  # The same fields as in `pod`, for the pod of nats-server.
+  pod: {}

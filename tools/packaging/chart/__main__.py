@@ -1,5 +1,6 @@
 """The generator of the Helm chart. Run it with `python -m tools.packaging.chart`."""
 
+import json
 from pathlib import Path
 from typing import Final
 
@@ -10,11 +11,12 @@ from tools.packaging.chart.templates import generate_templates
 from tools.packaging.chart.values import generate_values_schema, generate_values_yaml
 
 CHART: Final = Path(__file__).parents[3] / "deploy" / "helm" / "mcs"
+INSTALLER_DATA: Final = "../../../mcs/deployment/values/chart.json"
 DESCRIPTION: Final = "Multi-cluster scheduler for Kubernetes: agent, scheduler and web UI"
 
 
 def generate_chart_files() -> dict[str, str]:
-    """Return the content of each generated file, by its path in the chart."""
+    """Return the content of each generated file, by its path relative to the chart."""
     metadata = {
         "apiVersion": "v2",
         "name": "mcs",
@@ -30,7 +32,21 @@ def generate_chart_files() -> dict[str, str]:
         "values.yaml": generate_values_yaml(),
         "values.schema.json": generate_values_schema(),
         **{f"templates/{name}": text for name, text in generate_templates().items()},
+        INSTALLER_DATA: _generate_installer_data(),
     }
+
+
+def _generate_installer_data() -> str:
+    """Return the parts of the chart that `mcs install` needs, with one part on each line."""
+    parts = {
+        "comment": "`make chart` writes this file.",
+        "schema": json.loads(generate_values_schema()),
+        "defaults": yaml.safe_load(generate_values_yaml()),
+        "alerts": yaml.safe_load((CHART / "monitoring/alerts.yaml").read_text()),
+        "dashboard": (CHART / "monitoring/dashboard.json").read_text(),
+    }
+    lines = (f'"{name}": {json.dumps(part)}' for name, part in parts.items())
+    return "{\n" + ",\n".join(lines) + "\n}\n"
 
 
 def main() -> None:

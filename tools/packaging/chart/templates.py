@@ -13,20 +13,24 @@ from mcs.deployment.manifests import (
     render_agent_manifests,
     to_yaml,
 )
+from mcs.deployment.nats_objects import build_nats_objects
+from mcs.deployment.nats_server import SERVER_NAMESPACE
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.placement_queries import ALL_USERS, is_query_binding
 from mcs.deployment.query_server import QUERY_SERVER_APP
 from mcs.deployment.rbac import CERT_CONTROLLER, SOURCE_AND_TARGET
-from mcs.deployment.shared_namespaces import build_shared_namespace_objects
+from mcs.deployment.shared_namespaces import build_open_namespace, build_shared_namespace_objects
 from mcs.deployment.workloads import POD_PLACEMENT, DeploymentSettings
+from mcs.install.shared_storage import add_storage_labels, build_storage_policy
 from mcs.kubernetes.json_data import Json
-from mcs.names import ALL_SOURCES, RELAY_APP
+from mcs.names import ALL_SOURCES, RELAY_APP, Keys
 from mcs.settings import SOURCE, TARGET
 from tools.packaging.chart.conditional import TemplateBuilder, TemplateDocument, join_documents
 from tools.packaging.chart.values import build_values
 
 _RELEASE_NAMESPACE: Final = "{{.Release.Namespace}}"
 _HEADER: Final = "{{- /* `make chart` writes this file. */}}\n"
+_KEEP: Final = {"helm.sh/resource-policy": "keep"}
 _CLUSTER: Final = (
     '{{ required "set agent.cluster to the name of this cluster in the federation" '
     ".Values.agent.cluster | quote }}"
@@ -87,8 +91,8 @@ def generate_templates() -> dict[str, str]:
             file = _FILE_BY_KIND.get(document.object["kind"], default_file)
             files.setdefault((process, file), []).append(document)
     texts = {key: join_documents(documents) for key, documents in files.items()}
-    texts["agent", "shared-namespaces"] = _render_shared_namespaces()
-    return {
+    texts["agent", "shared-namespaces"] = _render_shared_namespaces() + _render_storage_policy()
+    return {"nats-server.yaml": _HEADER + _render_nats_server()} | {
         f"{file}.yaml": f"{_HEADER}{{{{- if .Values.{process}.enabled }}}}\n{text}{{{{- end }}}}\n"
         for (process, file), text in texts.items()
     }
@@ -179,23 +183,74 @@ def _render_shared_namespaces() -> str:
     template = TemplateBuilder()
     agent_namespace = template.add_placeholder("{{ $.Release.Namespace | quote }}")
 
-    def objects(roles: tuple[str, ...]) -> list[Any]:
-        items: list[Any] = build_shared_namespace_objects(
-            "{{.}}", [ALL_SOURCES], roles, agent_namespace
+    def objects(
+        roles: tuple[str, ...] = SOURCE_AND_TARGET, *, shared: bool = True, storage: bool = True
+    ) -> list[Any]:
+        items: list[Any] = (
+            build_shared_namespace_objects("{{.}}", [ALL_SOURCES], roles, agent_namespace)
+            if shared
+            else [build_open_namespace("{{.}}", [ALL_SOURCES])]
         )
+        if storage and SOURCE in roles:
+            add_storage_labels(items, ["{{.}}"], [ALL_SOURCES])
         # Without this annotation, `helm uninstall` would delete the users' workloads.
-        items[0]["metadata"]["annotations"] = {"helm.sh/resource-policy": "keep"}
+        items[0]["metadata"]["annotations"] = _KEEP
         return items
 
+    shared, opened = (
+        f"($.Values.agent.{verb}Namespace | default list)" for verb in ("share", "open")
+    )
     documents = template.render_documents(
-        objects(SOURCE_AND_TARGET),
+        objects(),
         {
             f'has "{SOURCE}" $.Values.agent.roles': objects((TARGET,)),
             f'has "{TARGET}" $.Values.agent.roles': objects((SOURCE,)),
+            f"has . {shared}": objects(shared=False),
+            "$.Values.agent.shareStorage": objects(storage=False),
         },
     )
-    loop = "{{- range .Values.agent.shareNamespace }}\n"
+    loop = f"{{{{- range concat {shared} {opened} | uniq }}}}\n"
     return loop + join_documents(documents) + "{{- end }}\n"
+
+
+def _render_storage_policy() -> str:
+    policy = build_storage_policy(Keys("{{.Values.domain}}"), [ALL_SOURCES])
+    conditions = (".Values.agent.shareStorage", f'has "{TARGET}" .Values.agent.roles')
+    return join_documents(
+        TemplateBuilder().render_documents([policy], {each: [] for each in conditions})
+    )
+
+
+def _render_nats_server() -> str:
+    """Return the template text of the NATS server that `mcs install` also deploys."""
+    template = TemplateBuilder()
+    port = template.add_placeholder("{{ .port }}")
+    resources = template.add_placeholder("{{ toJson .resources }}")
+    pod_values = _POD_VALUES.replace(".Values.pod", ".pod")
+    fields = template.add_placeholder(f"{{{{- {pod_values} | toYaml | nindent INDENT }}}}")
+
+    def objects(*, fixed_user: bool = True) -> list[Any]:
+        items: list[Any] = build_nats_objects(exposed=True, fixed_user=fixed_user)
+        namespace, service, *_, server = items
+        # Deleting the namespace would delete the volume with the event log.
+        namespace["metadata"]["annotations"] = _KEEP
+        service["spec"]["ports"][0]["port"] = port
+        pod = server["spec"]["template"]["spec"]
+        for field in POD_PLACEMENT:
+            del pod[field]
+        pod[fields] = None
+        pod["containers"][0] |= {"image": "{{.image}}", "resources": resources}
+        return items
+
+    documents = template.render_documents(
+        objects(),
+        {
+            "not .openshift": objects(fixed_user=False),
+            f'ne $.Release.Namespace "{SERVER_NAMESPACE}"': objects()[1:],
+        },
+    )
+    start = f"{{{{- with {_build_group_values('natsServer')} }}}}\n{{{{- if .enabled }}}}\n"
+    return start + join_documents(documents) + "{{- end }}\n{{- end }}\n"
 
 
 def _render_nats_client(
@@ -204,7 +259,7 @@ def _render_nats_client(
     """Return the documents of a process that connects only to NATS and not to Kubernetes."""
     template = TemplateBuilder()
     placeholders = {f"mcs-{process}": _add_placeholders(template, f".Values.{process}")}
-    placeholders[QUERY_SERVER_APP] = _add_placeholders(template, _build_query_server_values())
+    placeholders[QUERY_SERVER_APP] = _add_placeholders(template, _build_group_values("queryServer"))
 
     def objects(**settings: Any) -> list[Any]:
         return _load_objects(
@@ -222,15 +277,15 @@ def _render_nats_client(
     )
 
 
-def _build_query_server_values() -> str:
-    """Return the expression for the values `queryServer`.
+def _build_group_values(name: str) -> str:
+    """Return the expression for a group of values, such as `queryServer`.
 
     The expression repeats the defaults, because `helm upgrade --reuse-values` of an older release
     leaves the group undefined.
     """
-    (group,) = (each for each in build_values() if each.name == "queryServer")
+    (group,) = (each for each in build_values() if each.name == name)
     defaults = json.dumps({each.name: each.default for each in group.parts})
-    return f"(mergeOverwrite (fromJson `{defaults}`) (.Values.queryServer | default dict))"
+    return f"(mergeOverwrite (fromJson `{defaults}`) (.Values.{name} | default dict))"
 
 
 def _build_settings(process: str, **changes: Any) -> DeploymentSettings:

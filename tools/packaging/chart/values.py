@@ -1,6 +1,7 @@
 """The Helm chart's values and their schema, generated from the options of `mcs` commands.
 
 For example, `--log-level` of `mcs agent` becomes the value `agent.options.logLevel`.
+`mcs install` uses a copy of the same schema and defaults.
 """
 
 import json
@@ -15,7 +16,9 @@ from mcs.commands import agent, manifests, query_server, relay, scheduler, ui
 from mcs.commands.cli_support.option_types import DurationOptionType, RegexOptionType
 from mcs.commands.cli_support.options import nats_options
 from mcs.commands.cli_support.policy_options import scheduler_policy_options
+from mcs.commands.cli_support.tunnel_options import PEER_LIMIT
 from mcs.deployment.manifests import build_agent_objects, build_scheduler_objects, build_ui_objects
+from mcs.deployment.nats_objects import build_nats_objects
 from mcs.deployment.nats_server import get_default_secret_name
 from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.deployment.workloads import DeploymentSettings
@@ -148,7 +151,7 @@ def build_values() -> list[HelmValue]:
     )
     pod = HelmValue(
         "pod",
-        f"Pod spec fields for all pods: {', '.join(_POD_FIELDS)}.",
+        f"Pod spec fields for all mcs pods: {', '.join(_POD_FIELDS)}.",
         {},
         _build_object_schema({name: {"type": type} for name, type in _POD_FIELDS.items()}),
     )
@@ -175,13 +178,52 @@ def build_values() -> list[HelmValue]:
         ),
         pod,
         _build_process_values(
-            "agent", [*_convert_options(manifests.agent, own), roles, _CLUSTER_LABELS, _NODE_POOLS]
+            "agent",
+            [
+                *_convert_options(manifests.agent, own),
+                *_build_consent_values(),
+                roles,
+                _CLUSTER_LABELS,
+                _NODE_POOLS,
+            ],
         ),
         _build_process_values("relay", [_build_grace_period_value()]),
         _build_process_values("scheduler", [_build_policy_values()]),
         _build_query_server_values(),
         _build_process_values("ui", []),
+        _build_nats_server_values(pod),
     ]
+
+
+def _build_consent_values() -> list[HelmValue]:
+    (shared,) = _convert_options(manifests.agent, ["share-namespace"])
+    return [
+        shared._replace(
+            name="openNamespace",
+            help="Namespaces in which to enable mcs, and to accept pods from all clusters.",
+        ),
+        _build_flag(
+            "shareStorage",
+            "Let other clusters store the volumes of the namespaces in shareNamespace and "
+            "openNamespace, and offer all StorageClasses to them. With Helm, set this value in an "
+            "upgrade, because the TenancyPolicy needs the CRD of the release.",
+        ),
+    ]
+
+
+def _build_nats_server_values(pod: HelmValue) -> HelmValue:
+    server: Any = build_nats_objects()[-1]
+    (container,) = server["spec"]["template"]["spec"]["containers"]
+    (image,) = _convert_options(manifests.scheduler, ["image"])
+    parts = (
+        _build_flag("enabled", ""),
+        image._replace(help="Container image of nats-server.", default=container["image"]),
+        *_convert_options(manifests.nats, ("port", "openshift")),
+        HelmValue("resources", "", container["resources"], {"type": "object"}),
+        pod._replace(help="The same fields as in `pod`, for the pod of nats-server."),
+    )
+    description = "A single NATS server behind a load balancer, in the namespace mcs-nats."
+    return HelmValue("natsServer", description, {}, parts=parts)
 
 
 def _build_policy_values() -> HelmValue:
@@ -322,6 +364,9 @@ def _build_option_schema(option: click.Option) -> dict[str, Any]:
     text: dict[str, Any] = {"type": "string"}
     if isinstance(option.type, RegexOptionType):
         text |= {"pattern": option.type.pattern, "maxLength": option.type.max_length}
+    if option.type is PEER_LIMIT:
+        # Helm would render a larger number with an exponent.
+        text |= {"type": ["string", "integer"], "minimum": 1, "maximum": 999_999}
     if option.multiple:
         return {"type": "array", "items": text}
     if option.is_flag:

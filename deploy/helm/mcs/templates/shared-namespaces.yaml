@@ -1,6 +1,6 @@
 {{- /* `make chart` writes this file. */}}
 {{- if .Values.agent.enabled }}
-{{- range .Values.agent.shareNamespace }}
+{{- range concat ($.Values.agent.shareNamespace | default list) ($.Values.agent.openNamespace | default list) | uniq }}
 ---
 apiVersion: v1
 kind: Namespace
@@ -9,12 +9,15 @@ metadata:
   labels:
     multicluster-scheduler: enabled
     from.multicluster-scheduler/ALL: enabled
-    {{- if has "source" $.Values.agent.roles }}
+    {{- if and (has "source" $.Values.agent.roles) (has . ($.Values.agent.shareNamespace | default list)) }}
     to.multicluster-scheduler/ALL: all
+    {{- end }}
+    {{- if and (has "source" $.Values.agent.roles) ($.Values.agent.shareStorage) }}
+    volumes.multicluster-scheduler/ALL: enabled
     {{- end }}
   annotations:
     helm.sh/resource-policy: keep
-{{- if has "target" $.Values.agent.roles }}
+{{- if and (has "target" $.Values.agent.roles) (has . ($.Values.agent.shareNamespace | default list)) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -33,5 +36,17 @@ subjects:
   name: mcs-agent
   namespace: {{ $.Release.Namespace | quote }}
 {{- end }}
+{{- end }}
+{{- if and (.Values.agent.shareStorage) (has "target" .Values.agent.roles) }}
+---
+apiVersion: '{{ .Values.domain }}/v1'
+kind: TenancyPolicy
+metadata:
+  name: default
+spec:
+  sources:
+    ALL:
+      storage:
+        classes: ['*']
 {{- end }}
 {{- end }}

@@ -1,0 +1,1 @@
+"""The values that the Helm chart and `mcs install` share."""
