@@ -1,4 +1,4 @@
-"""`mcs usage`: reports the resources that elected pods requested during a period."""
+"""`mcs usage`: reports the resources that pods requested during a period."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from mcs.commands.cli_support.namespaces import all_namespaces_option, namespace
 from mcs.commands.cli_support.options import (
     SINCE_HELP,
     format_help_epilog,
+    is_on_command_line,
     option_with_env_var,
     pop_log_source,
     reading_options,
@@ -44,8 +45,9 @@ GROUP_FIELDS: Final = ("source", "namespace", "user", "target")
 @option_with_env_var(
     "--by FIELDS",
     help="Fields to group by, separated by commas: namespace, user, source (the cluster in which a "
-    "pod was created) or target (the cluster in which it ran). Default: namespace for a table, "
-    "and source,target for the other formats.",
+    "pod was created) or target (the cluster in which it ran). Default: namespace. CSV is then "
+    "also split by source and target. JSON and YAML list the namespaces in table_rows, and the "
+    "pairs of source and target in rows.",
 )
 @option_with_env_var(
     "--sort-by COLUMN",
@@ -70,7 +72,7 @@ def usage(*, since: str, until: str, by: str, sort_by: str, output: str, **optio
     By default, the table has one row for each namespace, and starts with the namespace that used
     the most GPU hours.
 
-    Usage is based on the requests of an elected pod, from its placement until it ends. The totals
+    Usage is based on the requests of all pods, including pods that are not elected. The totals
     depend only on the event log, so everyone who reads the same export gets the same result. To
     confirm that two reports used the same event log, pass the printed checkpoint to
     `mcs verify --expect`.
@@ -81,26 +83,44 @@ def usage(*, since: str, until: str, by: str, sort_by: str, output: str, **optio
     from mcs.query.status.status_table import format_checkpoint_line
     from mcs.query.usage_output import encode_usage_csv, format_usage, usage_to_json
 
-    # Scripts depend on the default columns of the other formats.
-    fields = _parse_group_fields(by or ("namespace" if output == "table" else "source,target"))
+    table_fields = _parse_group_fields(by or "namespace")
+    # Scripts depend on the default columns of the other formats, and on the rows of `--csv`.
+    fields = table_fields if by or output == "table" else ("source", "target")
+    has_csv_flag = output == "csv" and _is_csv_flag_in_effect()
+    also_by = () if fields == table_fields or has_csv_flag else table_fields
     namespace = "" if options["all_namespaces"] else options["namespace"]
     filters = {"namespace": namespace, "target": options["cluster"]}
     usage_order.validate_sort_column(sort_by)
     source = pop_log_source(options)
     queries.validate_point_in_time_options(since, until)
     report = queries.run_query(
-        source, lambda history: _read_usage(history, since, until, fields, filters)
+        source, lambda history: _read_usage(history, since, until, fields + also_by, filters)
     )
-    if sort_by or output == "table":
-        report = usage_order.sort_usage(report, sort_by, fields)
+    table = usage_order.sort_usage(_regroup(report, table_fields, filters), sort_by, table_fields)
     if output in DATA_FORMATS:
-        echo_data(usage_to_json(report), output)
+        report = _regroup(report, fields, filters)
+    if sort_by:
+        report = usage_order.sort_usage(report, sort_by, fields + also_by)
+    if output in DATA_FORMATS:
+        echo_data(usage_to_json(report, table), output)
     elif output == "csv":
-        click.echo(encode_usage_csv(report, fields), nl=False)
+        click.echo(encode_usage_csv(report, fields, also_by), nl=False)
     else:
         console = create_console()
-        console.print(format_usage(report, fields, console.width))
+        console.print(format_usage(table, fields, console.width))
         console.print(format_checkpoint_line(report.checkpoint), soft_wrap=True)
+
+
+def _is_csv_flag_in_effect() -> bool:
+    return click.get_current_context().params["as_csv"] and not is_on_command_line("output")
+
+
+def _regroup(report: UsageReport, fields: Sequence[str], filters: dict[str, str]) -> UsageReport:
+    """Group the rows by fewer fields. The fields that are filtered keep their value."""
+    from mcs.projections.usage import merge_usage_hours
+
+    kept = [*fields, *(field for field, value in filters.items() if value)]
+    return msgspec.structs.replace(report, rows=merge_usage_hours(report.rows, kept))
 
 
 def _parse_group_fields(text: str) -> tuple[str, ...]:

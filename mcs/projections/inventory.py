@@ -93,6 +93,7 @@ class Inventory:
         *,
         priority: int = 0,
         is_permanent: bool | None = None,
+        namespace: str = "",
     ) -> None:
         """Count the requests of a pod that mcs does not manage as used on the pod's node."""
         before = self.pods.observe(
@@ -103,6 +104,7 @@ class Inventory:
             resync_sequence,
             priority=priority,
             is_permanent=is_permanent,
+            namespace=namespace,
         )
         self._bookings.recompute_node_overcommitment(cluster, node)
         if before is not None:
@@ -234,7 +236,10 @@ class Inventory:
             nodes={cluster: list(nodes.values()) for cluster, nodes in self.nodes.items()},
             placed=self.placed,
             pods={
-                cluster: dump_pods(self.pods.iterate(self._ensure_usage(cluster)))
+                cluster: dump_pods(
+                    self.pods.iterate(self._ensure_usage(cluster)),
+                    self.pods.list_namespaces(cluster),
+                )
                 for cluster in self.pods.rows
             },
             pools=list(self.prospects.pools.values()),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 import msgspec
 
@@ -17,7 +17,8 @@ class PodsDump(msgspec.Struct):
 
     `node` and `request` are indexes into `nodes` and `requests`. `priorities` has one entry for
     each entry of `requests`, or is empty if all pods have priority 0. `permanent` has the same
-    form, and is empty if the agent does not report which pods are permanent.
+    form, and is empty if the agent does not report which pods are permanent. `namespace` has
+    indexes into `namespaces`, and is empty in the snapshots of older versions.
     """
 
     uid: list[str] = []
@@ -28,6 +29,8 @@ class PodsDump(msgspec.Struct):
     requests: list[Resources] = []
     priorities: list[int] = []
     permanent: list[bool | None] = []
+    namespace: list[int] = []
+    namespaces: list[str] = []
 
 
 class InventoryDump(msgspec.Struct):
@@ -39,11 +42,13 @@ class InventoryDump(msgspec.Struct):
     pools: list[NodePoolState] = []
 
 
-def dump_pods(pods: Iterator[tuple[str, str, Resources, int, int, bool | None]]) -> PodsDump:
+def dump_pods(
+    pods: Iterator[tuple[str, str, Resources, int, int, bool | None]], namespaces: Iterable[str]
+) -> PodsDump:
     """Convert a tuple for each pod into the column-oriented form that snapshots store.
 
     Each tuple holds the pod's UID, node and requests, the sequence of the last full resync that
-    listed the pod, its priority, and whether it is permanent.
+    listed the pod, its priority, and whether it is permanent. `namespaces` has the same order.
     """
     dump = PodsDump()
     nodes: dict[str, int] = {}
@@ -54,6 +59,9 @@ def dump_pods(pods: Iterator[tuple[str, str, Resources, int, int, bool | None]])
         request_key = priority, is_permanent, tuple(requests.items())
         dump.request.append(distinct.setdefault(request_key, len(distinct)))
         dump.resync.append(resync)
+    indexes: dict[str, int] = {}
+    dump.namespace = [indexes.setdefault(name, len(indexes)) for name in namespaces]
+    dump.namespaces = list(indexes)
     dump.nodes = list(nodes)
     dump.requests = [dict(items) for _, _, items in distinct]
     if any(priority for priority, _, _ in distinct):
@@ -68,6 +76,7 @@ def convert_pods_dump_to_events(dump: PodsDump) -> Iterator[tuple[int, PodsObser
 
     Each event comes with the sequence of the full resync that last listed its pods.
     """
+    namespace = dump.namespace or [0] * len(dump.uid)
     by_resync: dict[int, list[int]] = {}
     for index, resync in enumerate(dump.resync):
         by_resync.setdefault(resync, []).append(index)
@@ -78,10 +87,10 @@ def convert_pods_dump_to_events(dump: PodsDump) -> Iterator[tuple[int, PodsObser
             PodsObserved(
                 uid=uids,
                 name=uids,
-                namespace=(0,) * len(uids),
+                namespace=tuple(namespace[index] for index in indexes),
                 node=tuple(dump.node[index] for index in indexes),
                 request=tuple(dump.request[index] for index in indexes),
-                namespaces=("",),
+                namespaces=tuple(dump.namespaces) or ("",),
                 nodes=tuple(dump.nodes),
                 requests=tuple(dump.requests),
                 priorities=tuple(dump.priorities),

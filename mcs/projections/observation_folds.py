@@ -104,6 +104,7 @@ def _fold_pod(
         resync,
         priority=event.priority,
         is_permanent=event.is_permanent,
+        namespace=event.namespace,
     )
 
 

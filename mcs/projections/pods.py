@@ -3,10 +3,16 @@
 The row of a pod holds its node (a `NodeNumberRegistry` number), its requests and priority (a
 `ResourceRequestTable` number), and the resync that last listed it. The digest is the sum of one
 hash for each pod. It is updated at the end of a cycle, for the rows that changed.
+
+A row also holds the pod's namespace, so that `mcs usage` can attribute a pod whose report has been
+trimmed from the log. The namespace is not hashed, and older snapshots lack it, so no decision may
+depend on it.
 """
 
 from __future__ import annotations
 
+import sys
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from itertools import repeat
 from typing import Final
@@ -44,6 +50,7 @@ class UnmanagedPods:
         # Memoryviews of the three NumPy arrays above. Reading or writing a single value is ten
         # times faster through a memoryview than through the array.
         self._views: tuple[memoryview, ...] = ()
+        self._namespaces = np.zeros(0, object)
         self._hashes: HashArray = np.zeros((0, 2), np.uint64)
         self._total: HashArray = np.zeros(2, np.uint64)
         self._marked: list[int] = []
@@ -82,6 +89,37 @@ class UnmanagedPods:
             pod = self.get(usage, uid)
             assert pod is not None, "a listed pod must have a row"
             yield (uid, *pod, self._request_table.permanent[self._views[1][row]])
+
+    def get_namespace(self, cluster: str, uid: str) -> str:
+        """Return the namespace of a pod, or an empty string if it is unknown."""
+        row = self.rows.get(cluster, {}).get(uid)
+        return "" if row is None else str(self._namespaces[row])
+
+    def list_namespaces(self, cluster: str) -> list[str]:
+        """Return the namespace of each pod of a cluster, in the same order as `iterate`."""
+        return list(self._namespaces[list(self.rows.get(cluster, {}).values())])
+
+    def count_similar(
+        self, usage: NodeUsageTable, uids: Iterable[str], needs_node: Callable[[Resources], object]
+    ) -> Iterator[tuple[str, str, Resources, int]]:
+        """Group some pods, and yield the namespace, node, requests and size of each group.
+
+        Unknown UIDs are ignored. The node is empty unless `needs_node` is true for the requests.
+        """
+        found = [row for row in map(self.rows.get(usage.cluster, {}).get, uids) if row is not None]
+        if not found:
+            return
+        rows, requests = np.array(found, np.intp), self._request_table.requests
+        numbers = self._request_column[rows].tolist()
+        with_node = {number for number in set(numbers) if needs_node(requests[number])}
+        places = [
+            place if number in with_node else _NO_NODE
+            for place, number in zip(self._node_column[rows].tolist(), numbers, strict=True)
+        ]
+        groups = Counter(zip(self._namespaces[rows].tolist(), places, numbers, strict=True))
+        for (namespace, place, number), count in groups.items():
+            node = "" if place == _NO_NODE else usage.names[self._registry.rows[place]]
+            yield namespace, node, requests[number], count
 
     def list_on_node(self, node_number: int) -> Iterator[tuple[int, str, Resources]]:
         """Yield the priority, UID and requests of each pod on a node."""
@@ -153,6 +191,7 @@ class UnmanagedPods:
         *,
         priority: int = 0,
         is_permanent: bool | None = None,
+        namespace: str = "",
     ) -> str | None:
         """Add or update a pod, and return the name of its previous node, if any."""
         rows_by_uid = self.rows.get(usage.cluster)
@@ -173,6 +212,7 @@ class UnmanagedPods:
             ),
         )
         resyncs[row] = resync_sequence
+        self._namespaces[row] = sys.intern(namespace)
         self._marked.append(row)
         return before
 
@@ -195,6 +235,7 @@ class UnmanagedPods:
                     resync_sequence,
                     priority=pod.priority,
                     is_permanent=pod.is_permanent,
+                    namespace=pod.namespace,
                 )
             return
         rows_by_uid = self.rows.setdefault(usage.cluster, {})
@@ -226,6 +267,8 @@ class UnmanagedPods:
                 rows[index] = rows_by_uid[event.uid[index]] = self._allocate_row(event.uid[index])
         self._charge(usage, event, rows[moved], node[moved], request[moved])
         self._resync[rows[moved]] = resync_sequence
+        namespaces = np.array(list(map(sys.intern, event.namespaces)), object)
+        self._namespaces[rows] = namespaces[np.array(event.namespace, np.intp)]
         self._marked += rows.tolist()
 
     def drop(self, usage: NodeUsageTable, uid: str) -> str | None:
@@ -322,6 +365,7 @@ class UnmanagedPods:
         self._node_column.resize(rows, refcheck=False)
         self._request_column.resize(rows, refcheck=False)
         self._resync.resize(rows, refcheck=False)
+        self._namespaces.resize(rows, refcheck=False)
         self._hashes.resize((rows, 2), refcheck=False)
         self._node_column[before:] = _NO_NODE
         self._views = (self._node_column.data, self._request_column.data, self._resync.data)

@@ -1,23 +1,17 @@
-"""Accumulates resource usage over time for each source, namespace, user and target.
-
-A pod's requests count as used from the decision that places it until its delegate has ended. After
-a resize, the CPU and memory that the delegate reports count instead. Accelerators always count as
-the pod requested them, because a delegate reports a DRA device under each of the device's names.
-
-The usage in a period is the difference between `UsageMeter.get_totals` at its end and its start.
-"""
+"""The resource usage of pods over time, for each source, namespace, user and target."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from typing import Any, Final
 
 import msgspec
 
 from mcs.accelerators import list_accelerators
-from mcs.projections.listeners import PlacementListener
-from mcs.projections.placement import Placement
-from mcs.projections.state import State
-from mcs.quantities import CPU, MEMORY, PODS, Resources, add, gpus
+from mcs.quantities import CPU, MEMORY, PODS, Resources, add, gpus, is_whole_gpu, sum_amounts
+
+GROUP_FIELDS: Final = ("source", "namespace", "user", "target")
+"""The fields of `UsageKey` by which a report can be grouped."""
 
 _MS_PER_HOUR = 3_600_000
 
@@ -25,13 +19,19 @@ _MS_PER_HOUR = 3_600_000
 class UsageKey(msgspec.Struct, frozen=True):
     """The source, namespace, user and target under which usage is accumulated.
 
-    `user` is the creator of the pods, or an empty string if the creator is unknown.
+    Attributes:
+        user: The creator of the pods, or an empty string if the creator is unknown.
+        is_elected: Whether the pods are elected. Other pods have their cluster as source and
+            target, and no user.
+        model: The model of whole GPUs. All other resources are under a key without a model.
     """
 
     source: str
     namespace: str
     user: str
     target: str
+    is_elected: bool = True
+    model: str = ""
 
 
 UsageTotals = dict[UsageKey, Resources]
@@ -48,6 +48,10 @@ class UsageHours(msgspec.Struct, frozen=True, kw_only=True):
         gpu_hours: The hours of whole GPUs, summed over the resources that `quantities.gpus` counts.
         accelerator_hours: The requested amount multiplied by hours, for each accelerator resource.
             The resources that make up `gpu_hours` are included.
+        gpu_model_hours: The parts of `gpu_hours` by model. GPUs of an unknown model are listed
+            under their resource name.
+        elected_pod_hours: The part of `pod_hours` that elected pods used. The other fields that
+            start with `elected_` are defined in the same way.
     """
 
     source: str
@@ -59,122 +63,92 @@ class UsageHours(msgspec.Struct, frozen=True, kw_only=True):
     memory_gib_hours: float
     gpu_hours: float
     accelerator_hours: dict[str, float] = {}
+    gpu_model_hours: dict[str, float] = {}
+    elected_pod_hours: float = 0.0
+    elected_core_hours: float = 0.0
+    elected_memory_gib_hours: float = 0.0
+    elected_gpu_hours: float = 0.0
+    elected_accelerator_hours: dict[str, float] = {}
 
 
-class UsageMeter(PlacementListener):
-    """A listener that accumulates the resources that are allocated to pods over time.
-
-    Attributes:
-        running: The number of pods with allocated resources, by target cluster.
-    """
-
-    def __init__(self, sums: UsageTotals | None = None) -> None:
-        """Create a meter, optionally starting from the usage totals of an earlier period."""
-        self.running: dict[str, int] = {}
-        self._sums: UsageTotals = {holder: dict(held) for holder, held in (sums or {}).items()}
-        # The start time, the `UsageKey` and the requests of each placement that currently holds
-        # resources, by placement id.
-        self._holding: dict[str, tuple[int, UsageKey, Resources]] = {}
-
-    def on_attach(self, state: State) -> None:
-        """Start metering the placements that already hold resources."""
-        self.after_placement_events(state, state.ledger.placements)
-
-    def after_placement_events(self, state: State, placements: Iterable[str]) -> None:
-        """Start or stop metering these placements, depending on whether they hold resources."""
-        for id in placements:
-            placement = state.ledger.placements.get(id)
-            if placement is not None and placement.holds_capacity:
-                if id not in self._holding:
-                    user = state.backlog.users.get(placement.uid, "")
-                    holder = UsageKey(placement.source, placement.namespace, user, placement.target)
-                    self._holding[id] = _get_now_ms(state), holder, placement.requests
-                    self._count(holder.target, 1)
-                self._follow_resize(state, placement)
-            elif ended := self._holding.pop(id, None):
-                _add_usage(self._sums, ended, _get_now_ms(state))
-                self._count(ended[1].target, -1)
-
-    def get_totals(self, now_ms: int) -> UsageTotals:
-        """Return the usage up to the Unix time `now_ms`, which must not precede the last event."""
-        sums = {holder: dict(held) for holder, held in self._sums.items()}
-        for allocation in self._holding.values():
-            _add_usage(sums, allocation, now_ms)
-        return sums
-
-    def _follow_resize(self, state: State, placement: Placement) -> None:
-        """Meter a placement with its delegate's CPU and memory, if its proxy has been resized."""
-        proxy, seen = state.backlog.proxies.get(placement.uid), placement.seen
-        if not state.features.metered_resizes or proxy is None or seen is None or not seen.node:
-            return
-        held, requests = self._holding[placement.id], placement.requests
-        for name in (CPU, MEMORY):
-            # The delegate shows whether the target has accepted the resize.
-            if proxy.requests.get(name) != requests.get(name) and name in seen.requests:
-                requests = {**requests, name: seen.requests[name]}
-        if requests != held[2]:
-            _add_usage(self._sums, held, _get_now_ms(state))
-            self._holding[placement.id] = _get_now_ms(state), held[1], requests
-
-    def _count(self, target: str, change: int) -> None:
-        count = self.running.get(target, 0) + change
-        if count:
-            self.running[target] = count
-        else:
-            del self.running[target]
-
-
-def add_usage_totals(left: UsageTotals, right: UsageTotals, sign: int = 1) -> UsageTotals:
-    """Add two usage totals, or subtract `right` if `sign` is -1."""
+def add_usage_totals(left: UsageTotals, right: UsageTotals, factor: int = 1) -> UsageTotals:
+    """Return `left + right * factor`."""
     sums = {holder: dict(held) for holder, held in left.items()}
     for holder, held in right.items():
         totals = sums.setdefault(holder, {})
         for name, amount in held.items():
-            totals[name] = totals.get(name, 0) + sign * amount
+            totals[name] = totals.get(name, 0) + factor * amount
     return sums
 
 
-def group_usage(totals: UsageTotals, fields: Collection[str]) -> UsageTotals:
-    """Group usage totals by the given fields of `UsageKey`, and leave its other fields empty."""
-    blanks = {name: "" for name in UsageKey.__struct_fields__ if name not in fields}
-    grouped: UsageTotals = {}
-    for holder, held in totals.items():
-        group = msgspec.structs.replace(holder, **blanks)
-        grouped[group] = add(grouped.get(group, {}), held)
-    return grouped
+def group_usage(totals: UsageTotals, fields: Collection[str]) -> dict[UsageKey, UsageTotals]:
+    """Split usage totals by some of `GROUP_FIELDS`, and omit the keys without any usage."""
+    groups: dict[UsageKey, UsageTotals] = {}
+    for key, held in totals.items():
+        if any(held.values()):
+            source, namespace, user, target = (
+                getattr(key, name) if name in fields else "" for name in GROUP_FIELDS
+            )
+            groups.setdefault(UsageKey(source, namespace, user, target), {})[key] = held
+    return groups
 
 
-def to_usage_hours(totals: UsageTotals) -> list[UsageHours]:
-    """Convert usage totals to resource-hours, sorted by descending CPU usage.
+def sum_gpus_by_model(totals: UsageTotals) -> Resources:
+    """Sum the whole GPUs by model, or by resource name if the model is unknown."""
+    parts = (
+        {key.model or name: amount}
+        for key, held in totals.items()
+        for name, amount in held.items()
+        if amount and is_whole_gpu(name)
+    )
+    return dict(sorted(sum_amounts(parts).items()))
 
-    Keys without any usage are omitted.
-    """
-    rows = [
-        UsageHours(
-            source=holder.source,
-            namespace=holder.namespace,
-            user=holder.user,
-            target=holder.target,
-            pod_hours=held.get(PODS, 0) / _MS_PER_HOUR,
-            core_hours=held.get(CPU, 0) / 1000 / _MS_PER_HOUR,
-            memory_gib_hours=held.get(MEMORY, 0) / 2**30 / _MS_PER_HOUR,
-            gpu_hours=gpus(held) / _MS_PER_HOUR,
-            accelerator_hours={name: held[name] / _MS_PER_HOUR for name in list_accelerators(held)},
-        )
-        for holder, held in totals.items()
-        if any(held.values())
-    ]
-    return sorted(
-        rows, key=lambda row: (-row.core_hours, row.source, row.namespace, row.user, row.target)
+
+def to_usage_hours(totals: UsageTotals, fields: Collection[str] = GROUP_FIELDS) -> list[UsageHours]:
+    """Group usage totals and convert them to resource-hours, sorted by descending CPU usage."""
+    return _sort_by_cpu(_build_row(*group) for group in group_usage(totals, fields).items())
+
+
+def _build_row(group: UsageKey, totals: UsageTotals) -> UsageHours:
+    elected = sum_amounts(held for key, held in totals.items() if key.is_elected)
+    return UsageHours(
+        source=group.source,
+        namespace=group.namespace,
+        user=group.user,
+        target=group.target,
+        gpu_model_hours={name: ms / _MS_PER_HOUR for name, ms in sum_gpus_by_model(totals).items()},
+        **_convert_to_hours(sum_amounts(totals.values())),
+        **{f"elected_{name}": hours for name, hours in _convert_to_hours(elected).items()},
     )
 
 
-def _add_usage(sums: UsageTotals, held: tuple[int, UsageKey, Resources], now_ms: int) -> None:
-    since_ms, holder, requests = held
-    totals = sums.setdefault(holder, {})
-    for name, amount in {**requests, PODS: 1}.items():
-        totals[name] = totals.get(name, 0) + amount * (now_ms - since_ms)
+def _convert_to_hours(held: Resources) -> dict[str, Any]:
+    return {
+        "pod_hours": held.get(PODS, 0) / _MS_PER_HOUR,
+        "core_hours": held.get(CPU, 0) / 1000 / _MS_PER_HOUR,
+        "memory_gib_hours": held.get(MEMORY, 0) / 2**30 / _MS_PER_HOUR,
+        "gpu_hours": gpus(held) / _MS_PER_HOUR,
+        "accelerator_hours": {name: held[name] / _MS_PER_HOUR for name in list_accelerators(held)},
+    }
 
 
-def _get_now_ms(state: State) -> int:
-    return state.now_ns // 1_000_000
+def merge_usage_hours(rows: Iterable[UsageHours], fields: Collection[str]) -> list[UsageHours]:
+    """Add up the rows that are equal in some of `GROUP_FIELDS`, and sort the sums by CPU usage."""
+    blanks = {name: "" for name in GROUP_FIELDS if name not in fields}
+    groups: dict[tuple[str, ...], dict[str, Any]] = {}
+    for row in rows:
+        sums = groups.setdefault(tuple(getattr(row, name) for name in fields), {})
+        for name, value in (msgspec.structs.asdict(row) | blanks).items():
+            if name in GROUP_FIELDS or name not in sums:
+                sums[name] = value
+            elif isinstance(value, dict):
+                sums[name] = dict(sorted(add(sums[name], value).items()))
+            else:
+                sums[name] += value
+    return _sort_by_cpu(UsageHours(**sums) for sums in groups.values())
+
+
+def _sort_by_cpu(rows: Iterable[UsageHours]) -> list[UsageHours]:
+    return sorted(
+        rows, key=lambda row: (-row.core_hours, row.source, row.namespace, row.user, row.target)
+    )

@@ -13,16 +13,17 @@ from mcs.ports import Stream
 from mcs.projections.state import State
 from mcs.projections.timeline import Timeline
 from mcs.projections.usage import (
+    GROUP_FIELDS,
     UsageHours,
-    UsageKey,
     add_usage_totals,
-    group_usage,
     to_usage_hours,
 )
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cache.message_index import build_cluster_or_namespace_key, get_clusters_and_namespace
 from mcs.query.errors import NotInLog
 from mcs.query.events import parse_namespaced_pod_name
+from mcs.query.get.other_pods import OtherPodCollector
+from mcs.query.listings.pods import PodRow
 from mcs.query.pods.references import NameArgument
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
@@ -101,6 +102,12 @@ class CachedHistory:
         moment = await self._reader.locate_point_in_time(at)
         return build_web_view(await self.cache.at(moment.ends), moment.time_ns)
 
+    async def list_other_pods(self, cluster: str, node: str, at: str) -> list[PodRow]:
+        """Return the pods that use a node at a point in time, and that are not elected."""
+        collector = OtherPodCollector(cluster, node)
+        collector.on_attach(await self.state_at(at))
+        return await collector.read_rows(self._reader.log)
+
     async def timeline(self, period: tuple[str, str] | None = None) -> Timeline:
         """Return the timeline of the whole log, or a more detailed one of a period."""
         if period is None:
@@ -108,7 +115,7 @@ class CachedHistory:
         return await self.cache.read_detailed_timeline(*await self._reader.locate_period(*period))
 
     async def usage(
-        self, since: str, until: str, by: Collection[str] = UsageKey.__struct_fields__
+        self, since: str, until: str, by: Collection[str] = GROUP_FIELDS
     ) -> PeriodUsage:
         """Return the resources that pods held in a period, grouped by fields of `UsageKey`."""
         begin, end = [
@@ -120,7 +127,7 @@ class CachedHistory:
         return PeriodUsage(
             from_ms=begin.time_ns // _NS_PER_MS,
             to_ms=end.time_ns // _NS_PER_MS,
-            rows=to_usage_hours(group_usage(held, by)),
+            rows=to_usage_hours(held, by),
         )
 
     async def next_decision(self, scope: str, at: str, *, backward: bool) -> DecisionSummary | None:

@@ -1,4 +1,4 @@
-"""Adds up the resources that elected pods held over a period, for `mcs usage`."""
+"""Adds up the resources that pods held over a period, for `mcs usage`."""
 
 from __future__ import annotations
 
@@ -11,20 +11,19 @@ from mcs.errors import BadSettings
 from mcs.events.checkpoints import Checkpoint
 from mcs.log.points_in_time import ResolvedPointInTime, include_resulting_decisions
 from mcs.projections.usage import (
+    GROUP_FIELDS,
     UsageHours,
-    UsageKey,
-    UsageMeter,
     add_usage_totals,
-    group_usage,
     to_usage_hours,
 )
+from mcs.projections.usage_meter import UsageMeter
 from mcs.query.reader import StateReader
 
 _NS_PER_MS: Final = 1_000_000
 
 
 class UsageReport(msgspec.Struct, frozen=True, kw_only=True):
-    """The resources that elected pods held in a period, as `mcs usage` reports them.
+    """The resources that pods held in a period, as `mcs usage` reports them.
 
     Attributes:
         checkpoint: The checkpoint of the log at the end, for `mcs verify --expect`.
@@ -38,10 +37,11 @@ class UsageReport(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def check_grouping(by: Sequence[str]) -> None:
-    """Raise `BadSettings` unless each name in `by` is a field of `UsageKey`."""
-    fields = UsageKey.__struct_fields__
-    if unknown := [name for name in by if name not in fields]:
-        raise BadSettings(f"cannot group usage by {unknown[0]!r}: choose from {', '.join(fields)}")
+    """Raise `BadSettings` unless each name in `by` is in `GROUP_FIELDS`."""
+    if unknown := [name for name in by if name not in GROUP_FIELDS]:
+        raise BadSettings(
+            f"cannot group usage by {unknown[0]!r}: choose from {', '.join(GROUP_FIELDS)}"
+        )
 
 
 async def read_usage(
@@ -66,5 +66,5 @@ async def read_usage(
         begin_ns=begin.time_ns,
         end_ns=end.time_ns,
         checkpoint=str(Checkpoint(decided=state.decided, observed=state.observed)),
-        rows=to_usage_hours(group_usage(held, by)),
+        rows=to_usage_hours(held, by),
     )

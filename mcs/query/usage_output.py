@@ -10,7 +10,7 @@ from rich.console import Group, RenderableType
 from rich.text import Text
 
 from mcs.projections.usage import UsageHours
-from mcs.quantities import gpus
+from mcs.quantities import is_whole_gpu
 from mcs.query.usage import UsageReport
 from mcs.text.amounts import format_clock_time, format_iso_time
 from mcs.text.csv_output import encode_csv
@@ -25,6 +25,9 @@ _HEADINGS: Final = {
     "memory_gib_hours": "GIB-HOURS",
     "pod_hours": "POD-HOURS",
 }
+_ELECTED_NOTE: Final = (
+    "ELECTED is the part of the GPU hours, or else CPU hours, that mcs scheduled."
+)
 
 
 class _Cells(NamedTuple):
@@ -35,35 +38,47 @@ class _Cells(NamedTuple):
     name_count: int
 
 
-def usage_to_json(report: UsageReport) -> dict[str, object]:
-    """Return the data that `mcs usage --output json` prints."""
+def usage_to_json(report: UsageReport, table: UsageReport) -> dict[str, object]:
+    """Return the data that `mcs usage --output json` prints. `table` has the table's rows."""
     return {
         "from": format_iso_time(report.begin_ns),
         "to": format_iso_time(report.end_ns),
         "checkpoint": report.checkpoint,
         "rows": report.rows,
+        "table_rows": table.rows,
     }
 
 
-def encode_usage_csv(report: UsageReport, by: Sequence[str]) -> bytes:
-    """Encode a report as CSV, with a column for each field in `by` and for each accelerator."""
-    accelerators = sorted({name for row in report.rows for name in row.accelerator_hours})
+def encode_usage_csv(report: UsageReport, by: Sequence[str], also_by: Sequence[str] = ()) -> bytes:
+    """Encode a report as CSV, with a column for each field, accelerator and GPU model.
+
+    Scripts rely on the positions of the columns up to the accelerators of elected pods. All other
+    columns, including the fields in `also_by`, must therefore follow those columns.
+    """
+    elected = sorted({name for row in report.rows for name in row.elected_accelerator_hours})
+    others = sorted({name for row in report.rows for name in row.accelerator_hours} - {*elected})
+    accelerators, models = elected + others, _list_models(report.rows)
+    first, last = (*by, *_CSV_FIELDS), (*also_by, *(f"elected_{name}" for name in _CSV_FIELDS))
     period = format_iso_time(report.begin_ns), format_iso_time(report.end_ns)
     rows = (
         [
             *period,
-            *(getattr(row, name) for name in (*by, *_CSV_FIELDS)),
+            *(getattr(row, name) for name in first),
             *(row.accelerator_hours.get(name, 0.0) for name in accelerators),
+            *(getattr(row, name) for name in last),
+            *(row.gpu_model_hours.get(name, 0.0) for name in models),
         ]
         for row in report.rows
     )
-    return encode_csv([["from", "to", *by, *_CSV_FIELDS, *accelerators], *rows])
+    headings = ["from", "to", *first, *accelerators, *last, *(f"gpu_hours:{m}" for m in models)]
+    return encode_csv([headings, *rows])
 
 
 def format_usage(report: UsageReport, by: Sequence[str], width: int) -> RenderableType:
     """Format a report in the first layout that fits in `width` columns.
 
-    The layouts are one table, a second table for the accelerators, and a list.
+    The layouts are one table, a second table for the accelerators, and a list. GPU models always
+    have a table of their own.
     """
     times = " to ".join(
         format_clock_time(ns, date=True).rpartition(".")[0]
@@ -71,24 +86,53 @@ def format_usage(report: UsageReport, by: Sequence[str], width: int) -> Renderab
     )
     period = _format_line(f"From {times} UTC")
     if not report.rows:
-        return Group(period, to_rich_text(build_text(quiet("No elected pod used any resources."))))
+        return Group(period, to_rich_text(build_text(quiet("No pod used any resources."))))
     accelerators = _list_accelerator_columns(report.rows)
     layouts = [[_tabulate_totals(report.rows, by, accelerators)]]
     if accelerators:
         layouts.append(
             [_tabulate_totals(report.rows, by, ()), _tabulate_accelerators(report.rows, by)]
         )
+    models = [_tabulate_models(report.rows, by)] if _list_models(report.rows) else []
+    notes = [_format_line(_ELECTED_NOTE)] if _has_other_pods(report.rows) else []
     for tables in layouts:
-        if all(_measure_table(cells) <= width for cells in tables):
-            return Group(period, *(part for cells in tables for part in _render(cells)), Text())
+        if all(_measure_table(cells) <= width for cells in tables + models):
+            parts = (part for cells in tables + models for part in _render(cells))
+            return Group(period, *parts, Text(), *notes)
     lines = (line for row in report.rows for line in _list_usage_lines(row, by))
-    return Group(period, *map(_format_line, (*lines, "")))
+    return Group(period, *map(_format_line, (*lines, "")), *notes)
+
+
+def _list_models(rows: Sequence[UsageHours]) -> list[str]:
+    """Return the keys of `gpu_model_hours`, or an empty list if no model is known."""
+    names = {name for row in rows for name in row.gpu_model_hours}
+    return [] if all(map(is_whole_gpu, names)) else sorted(names)
+
+
+def _has_other_pods(rows: Sequence[UsageHours]) -> bool:
+    return any(row.elected_pod_hours < row.pod_hours for row in rows)
+
+
+def _format_elected_part(row: UsageHours) -> str:
+    field = next(field for field in _HEADINGS if getattr(row, field))
+    part = getattr(row, f"elected_{field}") / getattr(row, field)
+    return f"{min(max(part, 0.01), 0.99) if 0 < part < 1 else part:.0%}"
+
+
+def _list_model_hours(row: UsageHours) -> Iterator[tuple[str, str]]:
+    for name, hours in sorted(row.gpu_model_hours.items(), key=lambda item: -item[1]):
+        yield f"<unknown> ({name})" if is_whole_gpu(name) else name, _format_hours(hours)
+
+
+def _tabulate_models(rows: Sequence[UsageHours], by: Sequence[str]) -> _Cells:
+    cells = [[*_list_names(row, by), *each] for row in rows for each in _list_model_hours(row)]
+    return _Cells([*map(str.upper, by), "GPU-MODEL", "GPU-HOURS"], cells, len(by) + 1)
 
 
 def _list_accelerator_columns(rows: Sequence[UsageHours]) -> list[str]:
     """Return the accelerators that were used, except for one that would repeat the GPU hours."""
     names = sorted({name for row in rows for name in row.accelerator_hours})
-    whole_gpus = [name for name in names if gpus({name: 1})]
+    whole_gpus = [name for name in names if is_whole_gpu(name)]
     return [name for name in names if [name] != whole_gpus]
 
 
@@ -106,6 +150,10 @@ def _tabulate_totals(
         ]
         for row in rows
     ]
+    if _has_other_pods(rows):
+        headings.append("ELECTED")
+        for row, line in zip(rows, cells, strict=True):
+            line.append(_format_elected_part(row))
     return _Cells(headings, cells, len(by))
 
 
@@ -148,6 +196,11 @@ def _list_usage_lines(row: UsageHours, by: Sequence[str]) -> Iterator[str]:
         yield f"{_format_hours(getattr(row, field)):>16} {heading}"
     for name, hours in row.accelerator_hours.items():
         yield f"{_format_hours(hours):>16} h of {name}"
+    if _list_models([row]):
+        for name, text in _list_model_hours(row):
+            yield f"{text:>16} GPU-HOURS on {name}"
+    if _has_other_pods([row]):
+        yield f"{_format_elected_part(row):>16} ELECTED"
 
 
 def _format_line(text: str) -> Text:

@@ -6,9 +6,9 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 import msgspec
 
-from mcs.projections.state import State
-from mcs.projections.usage import UsageKey, UsageTotals, group_usage
-from mcs.quantities import PODS, add
+from mcs.projections.usage import GROUP_FIELDS, group_usage, sum_gpus_by_model
+from mcs.projections.usage_meter import UsageMeter
+from mcs.quantities import sum_amounts
 from mcs.query.cached_history import CachedHistory, PeriodUsage
 from mcs.query.usage import UsageReport, check_grouping
 from mcs.query.usage_output import encode_usage_csv
@@ -46,10 +46,16 @@ class UsageHandlers:
     async def report_requests(self, query: Mapping[str, str]) -> bytes:
         """Return the summed requests of the pods that hold resources at the time `at`."""
         history, by = await self._get_history(), _parse_grouping(query)
-        totals = group_usage(_sum_requests(await history.state_at(query.get("at", ""))), by)
+        meter = UsageMeter()
+        meter.on_attach(await history.state_at(query.get("at", "")))
         rows = [
-            {**msgspec.structs.asdict(key), "requests": requests}
-            for key, requests in totals.items()
+            {
+                **{name: getattr(key, name) for name in GROUP_FIELDS},
+                "requests": sum_amounts(totals.values()),
+                "gpu_models": sum_gpus_by_model(totals),
+                "has_elected_pods": any(each.is_elected for each in totals),
+            }
+            for key, totals in group_usage(meter.requests, by).items()
         ]
         return msgspec.json.encode({"rows": rows})
 
@@ -59,16 +65,6 @@ class UsageHandlers:
 
 
 def _parse_grouping(query: Mapping[str, str]) -> Sequence[str]:
-    by = query["by"].split(",") if query.get("by") else UsageKey.__struct_fields__
+    by = query["by"].split(",") if query.get("by") else GROUP_FIELDS
     check_grouping(by)
     return tuple(dict.fromkeys(by))
-
-
-def _sum_requests(state: State) -> UsageTotals:
-    totals: UsageTotals = {}
-    for placement in state.ledger.placements.values():
-        if placement.holds_capacity:
-            user = state.backlog.users.get(placement.uid, "")
-            key = UsageKey(placement.source, placement.namespace, user, placement.target)
-            totals[key] = add(totals.get(key, {}), {**placement.requests, PODS: 1})
-    return totals

@@ -9,7 +9,7 @@ from mcs.projections.membership import FrameAdmission
 from mcs.projections.runs import RunTracker
 from mcs.projections.serialization import serialize_state
 from mcs.projections.state import Listener, State
-from mcs.projections.usage import UsageMeter
+from mcs.projections.usage_meter import UsageMeter
 from mcs.scheduler.rehearsal import PolicyRehearsal
 from tests.log_builder import World, node, proxy
 from tests.planning.histories import generate_busy_log

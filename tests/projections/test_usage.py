@@ -6,7 +6,8 @@ from mcs.events.observations import Phase
 from mcs.log.reader import StreamPositions, fold
 from mcs.projections.listeners import PlacementListener
 from mcs.projections.state import State
-from mcs.projections.usage import UsageKey, UsageMeter, add_usage_totals, to_usage_hours
+from mcs.projections.usage import UsageKey, add_usage_totals, to_usage_hours
+from mcs.projections.usage_meter import UsageMeter
 from mcs.quantities import PODS
 from tests.log_builder import World, delegate, node, proxy
 from tests.random_histories import RandomWorld
@@ -55,6 +56,10 @@ class StepwiseSum(PlacementListener):
             found = add_usage_totals(
                 found, {holder: {**each.requests, **self.resized.get(each.id, {}), PODS: 1}}
             )
+        for cluster in state.inventory.pods.rows:
+            key = UsageKey(cluster, "default", "", cluster, is_elected=False)
+            for _, _, requests, *_ in state.inventory.pods.iterate(state.inventory.usage[cluster]):
+                found = add_usage_totals(found, {key: {**requests, PODS: 1}})
         return found
 
 
@@ -70,7 +75,8 @@ async def test_the_usage_meter_gives_the_same_totals_as_summing_usage_after_ever
     )
     targets = {}
     for holder, amounts in expected.held(state).items():
-        targets[holder.target] = targets.get(holder.target, 0) + amounts[PODS]
+        if holder.is_elected:
+            targets[holder.target] = targets.get(holder.target, 0) + amounts[PODS]
     assert meter.running == targets
 
 

@@ -134,7 +134,7 @@ async def test_usage_in_a_period_agrees_with_sql_over_the_parquet_export(tmp_pat
     assert (await asyncio.to_thread(CliRunner().invoke, mcs_group, arguments)).exit_code == 0
     async with open_history(log) as history:
         since, until = await draw_times(history, 2)
-        hours = count_hours(await history.usage(since, until))
+        by_clusters = {(r.source, r.target): r for r in (await history.usage(since, until)).rows}
 
     query = f"""
         WITH ends AS (
@@ -156,5 +156,5 @@ async def test_usage_in_a_period_agrees_with_sql_over_the_parquet_export(tmp_pat
         rows = database.sql(query).fetchall()
     assert any(gpu_hours for *_, gpu_hours in rows)
     for source, target, pod_hours, gpu_hours in rows:
-        assert hours[source, target, "pods"] == pytest.approx(pod_hours, rel=0.003)
-        assert hours[source, target, "nvidia.com/gpu"] == pytest.approx(gpu_hours, rel=0.003)
+        assert by_clusters[source, target].elected_pod_hours == pytest.approx(pod_hours, rel=0.003)
+        assert by_clusters[source, target].elected_gpu_hours == pytest.approx(gpu_hours, rel=0.003)

@@ -41,7 +41,9 @@ def output_option(
             help="Output format.",
         ),
         *(
-            option_with_env_var(f"--{name}", f"as_{name}", is_flag=True, help=f"Same as -o {name}.")
+            option_with_env_var(
+                f"--{name}", f"as_{name}", is_flag=True, hidden=True, help=f"Same as -o {name}."
+            )
             for name in flags
         ),
     )

@@ -23,7 +23,8 @@ from mcs.projections.membership import ClusterMember, FrameAdmission
 from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
 from mcs.projections.timeline import ClusterTimelineMarker, SampleSeries, TimelineSample
-from mcs.projections.usage import UsageKey, UsageMeter, UsageTotals
+from mcs.projections.usage import UsageKey, UsageTotals
+from mcs.projections.usage_meter import UsageMeter
 from mcs.quantities import Resources
 from mcs.query.cache.message_index import MessageIndex
 from mcs.query.status.model import count_deferred_pods

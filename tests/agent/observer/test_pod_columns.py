@@ -76,7 +76,9 @@ def test_equal_pods_that_differ_in_permanence_stay_apart_in_a_resync_and_a_snaps
         inventory.observe_pods("c1", columns.take_event(), 1)
         digests.add(inventory.pods.digest())
 
-        dump = dump_pods(inventory.pods.iterate(inventory.usage["c1"]))
+        dump = dump_pods(
+            inventory.pods.iterate(inventory.usage["c1"]), inventory.pods.list_namespaces("c1")
+        )
         ((_, restored),) = convert_pods_dump_to_events(dump)
         assert list(restored.each()) == pods
     assert len(digests) == 4
