@@ -1,12 +1,13 @@
 # These values for the official NATS Helm chart (https://nats-io.github.io/k8s/helm/charts/, version
 # 2.14 or later) run three servers on three nodes. Use them together with the TLS settings and
 # accounts in ~/.config/mcs/nats/server/values.json, which `mcs nats init` writes.
-# docs/installation/nats.md has the installation commands, and explains each setting.
+# docs/installation/nats.md has the installation commands.
 config:
   cluster:
     enabled: true
     replicas: 3
     merge:
+      # Frequent pings detect a dead connection between servers, which blocks all writes.
       ping_interval: 3s
   jetstream:
     enabled: true
@@ -15,12 +16,14 @@ config:
         size: 50Gi
         # Set storageClassName to a class whose disks keep synced writes after a power loss.
     merge:
+      # By default, NATS syncs every two minutes, so a power failure loses acknowledged events.
       sync_interval: always
 
 container:
   image:
     tag: 2.15.1-alpine
   env:
+    # The server collects garbage rarely, which saves CPU time, but always before its memory limit.
     GOMEMLIMIT: 1600MiB
     GOGC: "1000"
   merge:
@@ -32,6 +35,7 @@ podTemplate:
   topologySpreadConstraints:
     topology.kubernetes.io/zone:
       maxSkew: 1
+      # Use DoNotSchedule if you have three zones.
       whenUnsatisfiable: ScheduleAnyway
   merge:
     spec:
@@ -67,6 +71,7 @@ extraResources:
       policyTypes: [Ingress, Egress]
       # The servers must reach DNS and each other even if the namespace denies traffic by default.
       egress: [{}]
+      # The monitoring port stays closed, because it has no authentication.
       ingress:
         - ports: [{port: 4222}]
         - ports: [{port: 6222}]

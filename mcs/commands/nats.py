@@ -36,7 +36,7 @@ _member_options = combine_options(
         type=click.Choice(["cluster", "scheduler", "operator", "auditor", "admin"]),
         default="cluster",
         help="Role of the member, which determines its permissions in NATS. "
-        "See docs/security/nats-permissions.md.",
+        "See docs/security/rbac.md.",
     ),
     click.argument("names", metavar="NAME…", nargs=-1, required=True),
 )
@@ -103,6 +103,7 @@ def init(
     )
     if not exists:
         click.echo(f"Start nats-server in {folder.server}: nats-server --config nats.conf")
+        click.echo(f"If NATS runs in Kubernetes, apply {folder.server / 'secret.json'} instead.")
 
 
 @nats.command(

@@ -1,8 +1,7 @@
 """The table of the agent's RBAC permissions, each with its reason and its restrictions.
 
-`docs/security/rbac.md` shows the same table. RBAC restricts a permission to names and namespaces
-where it can. The admission policies in `mcs.admission.agent_policies` restrict the
-remaining permissions.
+RBAC restricts a permission to names and namespaces where it can. The admission policies in
+`mcs.admission.agent_policies` restrict the remaining permissions.
 """
 
 from __future__ import annotations

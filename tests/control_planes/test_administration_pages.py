@@ -11,7 +11,7 @@ import pytest
 
 from tests.docs.pages import read_page, sections
 from tests.docs.walkthrough import follow
-from tests.install.recorded_settings import run_pod, succeed
+from tests.install.recorded_settings import read_recorded_settings, run_pod, succeed
 from tools.cluster.fresh_clusters import FreshClusters
 
 pytestmark = [
@@ -64,9 +64,10 @@ async def test_mcs_install_joins_two_clusters(clusters):
 
 
 async def test_mcs_install_changes_the_policy_labels_and_node_pools(clusters):
-    # The page's own commands check that the policy, the label and the node pool took effect.
     await follow(clusters, read_page("administration/change-settings.md"), PLACEHOLDERS)
 
+    policy, _, pools = await read_recorded_settings(clusters)
+    assert (policy.score, pools) == ("binpack", {("prod-b", "a100"): 8})
     selector = {"country": "de", "price": "3"}
     assert await run_pod(clusters, "labeled", "prod-a", selector) == "mcs-prod-b"
 
@@ -81,9 +82,7 @@ async def test_an_added_cluster_exchanges_pods_with_the_existing_clusters(cluste
     patch = {"spec": {"template": {"spec": {"nodeSelector": {"kubernetes.io/os": "linux"}}}}}
     await succeed(clusters, SCHEDULER.format("patch") + f" --patch '{json.dumps(patch)}'")
 
-    # The first test has shared the namespace, and the page names another option for that case.
-    section = sections(CLUSTERS_PAGE, level=2)["Add a cluster"]
-    await follow(clusters, section, {"--open-namespace": "--share-namespace"})
+    await follow_section(clusters, CLUSTERS_PAGE, "Add a cluster")
 
     name = "cluster.clusterset.k8s.io"
     assert await run_pod(clusters, "outgoing", "prod-a", {name: "prod-c"}) == "mcs-prod-c"
@@ -124,6 +123,6 @@ async def test_a_cluster_can_be_drained_and_removed(clusters):
 
 
 async def test_mcs_uninstall_removes_the_remaining_clusters(clusters):
-    await follow(clusters, read_page("installation/uninstall.md"))
+    await follow_section(clusters, "installation/upgrade.md", "Uninstall mcs")
 
     assert not (clusters.folder / ".config/mcs/nats").exists()

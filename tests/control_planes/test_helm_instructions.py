@@ -19,11 +19,10 @@ pytestmark = [pytest.mark.soak, pytest.mark.kubernetes, pytest.mark.needs("conta
 
 HELM_PAGE = "installation/helm.md"
 EXAMPLE_ADDRESS = "203.0.113.7"
+NATS_STEPS = sections("installation/nats.md", level=2)["Run one server in Kubernetes"]
 CLEAN_UP = "Delete the test pod"
-# The last two sections deliver the changes of the earlier sections to NATS and to the agents.
 CERTIFICATE_SECTIONS = (
-    "List NATS members",
-    "Add or remove a NATS member",
+    "Add or revoke credentials",
     "Replace leaked credentials",
     "Load changes into NATS",
     "Renew NATS certificates",
@@ -72,17 +71,26 @@ async def assert_test_pod_runs_in_prod_b(clusters):
 async def test_the_helm_instructions_run_a_pod_of_one_cluster_in_the_other():
     installation, _, rest = read_page(HELM_PAGE).partition(CLEAN_UP)
     async with start_clusters() as clusters:
-        await follow_with_real_address(clusters, installation)
+        await follow_with_real_address(clusters, NATS_STEPS + installation)
 
         await assert_test_pod_runs_in_prod_b(clusters)
         await follow_with_real_address(clusters, rest)
+        await run(
+            clusters,
+            "helm --kube-context prod-b -n mcs-system upgrade mcs deploy/helm/mcs --reuse-values "
+            "--set agent.shareStorage=true",
+        )
+        assert "classes" in await run(
+            clusters, "kubectl --context prod-b get tenancypolicy -o yaml"
+        )
 
 
 async def test_helm_sets_changes_and_removes_the_policy_labels_and_pools():
     steps = sections(HELM_PAGE, level=2)
     helm = "helm --kube-context prod-a -n mcs-system {} mcs deploy/helm/mcs --wait"
     values = (
-        "--values prod-a.yaml --set agent.replicas=1,scheduler.replicas=1,queryServer.replicas=0 "
+        "-f values.yaml --set agent.cluster=prod-a,scheduler.enabled=true,relay.replicas=1 "
+        "--set agent.replicas=1,scheduler.replicas=1,queryServer.replicas=0 "
         "--set scheduler.policy.score=cheapest,scheduler.policy.reserveAfter=1h "
         "--set agent.clusterLabels.spot=true,agent.clusterLabels.price=1 "
         "--set 'agent.nodePools.a100={8xnvidia.com/gpu, 96cpu, max=8}'"
@@ -99,10 +107,9 @@ async def test_helm_sets_changes_and_removes_the_policy_labels_and_pools():
             policy, labels, pools = await read_recorded_settings(clusters)
             return policy.score, policy.reserve_after_s, labels.get("prod-a"), pools
 
-        files, _, _ = steps["3. Install the chart"].partition("Install one Helm release")
-        for markdown in (steps["1. Set up NATS"], steps["2. Create the Secrets"], files):
+        files, _, _ = steps["Install the chart"].partition("Install one Helm release")
+        for markdown in (NATS_STEPS, steps["Create the Secrets"], files):
             await follow_with_real_address(clusters, markdown)
-        await follow_with_real_address(clusters, steps["4. Label a namespace"])
 
         await run(clusters, f"{helm.format('install')} {values}")
         installed = ("cheapest", 3600, {"price": "1", "spot": "true"}, {("prod-a", "a100"): 8})
@@ -122,11 +129,15 @@ async def test_helm_sets_changes_and_removes_the_policy_labels_and_pools():
 
 
 async def test_the_plain_yaml_instructions_run_a_remote_pod_and_credentials_can_be_replaced():
-    nats = sections("installation/nats.md", level=2)["Run one server in Kubernetes"]
-    test_pod, _, _ = sections(HELM_PAGE, level=2)["6. Run a test pod"].partition(CLEAN_UP)
+    _, _, configuration = NATS_STEPS.partition("Wait until")
+    manifests = sections("reference/older-forms.md", level=2)["Install with plain manifests"]
+    test_pod, _, _ = sections(HELM_PAGE, level=2)["Run a test pod"].partition(CLEAN_UP)
     certificates = sections("administration/certificates.md", level=2)
     async with start_clusters() as clusters:
-        for markdown in (nats, read_page("installation/manifests.md"), test_pod):
+        kubectl, exposed = "kubectl --context prod-a", '{"spec": {"type": "LoadBalancer"}}'
+        await run(clusters, f"mcs manifests nats | {kubectl} apply -f -")
+        await run(clusters, f"{kubectl} -n mcs-nats patch service nats --patch '{exposed}'")
+        for markdown in (configuration, manifests, test_pod):
             await follow_with_real_address(clusters, markdown)
 
         await assert_test_pod_runs_in_prod_b(clusters)

@@ -20,7 +20,7 @@ from tools.packaging.chart.__main__ import CHART, generate_chart_files
 from tools.packaging.chart.values import OPTIONS_WITHOUT_VALUE, generate_values_schema
 from tools.polling import eventually
 
-GITOPS_PAGE = "installation/gitops.md"
+GITOPS_PAGE = "installation/helm.md"
 ROLES = {"source": ["--source"], "target": ["--target"], "source,target": []}
 # This maps chart values to the equivalent options of `mcs manifests agent`.
 SWITCHES = {
@@ -217,32 +217,21 @@ def find_argo_cd_application(cluster):
 
 
 @pytest.mark.needs("helm")
-def test_the_argo_cd_and_flux_examples_install_an_agent_and_the_scheduler(tmp_path):
-    chart, _ = find_argo_cd_application("prod-a")["sources"]
-    release = find_gitops_example(lambda each: each.get("kind") == "HelmRelease")
-    values = tmp_path / "values.yaml"
-    values.write_text(yaml.safe_dump(release["spec"]["values"]))
-
-    found = objects(helm("template", str(CHART), "--namespace=mcs-system", f"--values={values}"))
-
-    assert chart["helm"]["valuesObject"] == release["spec"]["values"]
-    assert environment(found, "agent")["MCS_CLUSTER"] == "prod-a"
-    assert environment(found, "scheduler")["MCS_NATS"] == "tls://nats.example.com:4222"
-
-
-@pytest.mark.needs("helm")
-def test_the_second_argo_cd_application_installs_only_an_agent_in_its_own_cluster(tmp_path):
-    application = find_argo_cd_application("prod-b")
+@pytest.mark.parametrize("has_scheduler", [True, False])
+def test_the_argo_cd_example_installs_an_agent_and_optionally_a_scheduler(tmp_path, has_scheduler):
+    application = find_argo_cd_application("prod-a")
     chart, secrets = application["sources"]
+    if not has_scheduler:
+        del chart["helm"]["valuesObject"]["scheduler"]
     values = tmp_path / "values.yaml"
     values.write_text(yaml.safe_dump(chart["helm"]["valuesObject"]))
 
     found = objects(helm("template", str(CHART), "--namespace=mcs-system", f"--values={values}"))
 
     assert environment(found, "agent")["MCS_CLUSTER"] == application["destination"]["name"]
-    assert ("Deployment", "mcs-system", "mcs-agent") in found
-    assert ("Deployment", "mcs-system", "mcs-scheduler") not in found
-    assert secrets["path"] == "mcs-secrets/prod-b"
+    assert environment(found, "relay")["MCS_NATS"] == "tls://nats.example.com:4222"
+    assert (("Deployment", "mcs-system", "mcs-scheduler") in found) == has_scheduler
+    assert secrets["path"] == "mcs-secrets/prod-a"
 
 
 def test_chart_uses_no_helm_feature_that_argo_cd_handles_differently():
@@ -252,9 +241,7 @@ def test_chart_uses_no_helm_feature_that_argo_cd_handles_differently():
 
 
 @pytest.mark.needs("helm")
-def test_the_gitops_ignore_rules_cover_every_webhook_path_that_the_chart_specifies():
-    [argo] = find_gitops_example(lambda each: "ignoreDifferences" in each)["ignoreDifferences"]
-    [flux] = find_gitops_example(lambda each: "driftDetection" in each)["driftDetection"]["ignore"]
+def test_with_cert_manager_the_chart_sets_webhook_paths_but_no_ca_bundles():
     found = rendered("agent.cluster=c1", "agent.foreignCertificate=true")
     configuration = found["MutatingWebhookConfiguration", None, "mcs-elected-pods"]
     clients = [each["clientConfig"] for each in configuration["webhooks"]]
@@ -262,13 +249,6 @@ def test_the_gitops_ignore_rules_cover_every_webhook_path_that_the_chart_specifi
     # The last webhook answers queries, and gets its path from an administrator.
     assert all("path" in each["service"] for each in clients[:-1])
     assert not any("caBundle" in each for each in clients)
-    for target in (argo, flux["target"]):
-        assert target["kind"] == "MutatingWebhookConfiguration"
-        assert target["name"] == "mcs-elected-pods"
-    assert argo["jqPathExpressions"] == [".webhooks[].clientConfig.service.path"]
-    assert flux["paths"] == [
-        f"/webhooks/{index}/clientConfig/service/path" for index in range(len(clients))
-    ]
 
 
 @pytest.mark.needs("helm")

@@ -102,7 +102,7 @@ async def test_the_web_ui_requires_port_forward_permission_and_survives_an_upgra
     assert "forbidden" in (await fail(clusters, forward)).lower()
     for command in ALLOW:
         here = command.replace("kubectl", "kubectl --context kind-c1")
-        await succeed(clusters, here.replace("--group developers", "--user jane"))
+        await succeed(clusters, here.replace("--group platform-team", "--user jane"))
 
     page, picture = await asyncio.to_thread(answers, clusters, forward, "/", "/api/moment")
     assert b"<title>" in page

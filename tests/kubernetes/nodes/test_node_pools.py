@@ -76,7 +76,10 @@ def test_an_invalid_pool_option_is_refused_with_an_example(text, words):
 
 
 def test_the_documented_pool_example_makes_a_gpu_pod_wait_for_a_new_node():
-    (text,) = re.findall(r"prod-b --pool (\S+)", read_page("administration/change-settings.md"))
+    (pool,) = re.findall(
+        r"nodePools\.(\w+)=\{(\S+)\}", read_page("administration/change-settings.md")
+    )
+    text = "=".join(pool)
     page = read_page("administration/autoscaling.md")
     world = World()
     world.join("onprem", node(cpu=1000))

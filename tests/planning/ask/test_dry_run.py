@@ -12,7 +12,7 @@ from mcs.names import Keys
 from mcs.planning.ask.dry_run import dry_run_pods
 from mcs.planning.ask.report import convert_dry_run_to_json
 from mcs.planning.ask.results import AskResult, DryRunResult
-from mcs.planning.ask.source_cluster import SourceCluster, resolve_source_cluster
+from mcs.planning.ask.source_cluster import SourceCluster, list_possible_sources
 from mcs.planning.engine import create_empty_federation
 from mcs.planning.workload import ClusterDefinition
 from mcs.planning.workloads.discovery import find_workloads
@@ -142,9 +142,9 @@ def test_a_dry_run_places_thousands_of_pods():
 
 def test_an_unknown_source_cluster_is_rejected():
     state = federation(a=[node("n", cpu=1)])
-    assert resolve_source_cluster(state, "") == "a"
+    assert list_possible_sources(state) == ["a"]
     with pytest.raises(BadSettings, match="'x' is not a source cluster: use one of a"):
-        resolve_source_cluster(state, "x")
+        list_possible_sources(state, "x")
 
 
 def test_a_pod_that_needs_a_new_node_counts_as_waiting():
@@ -237,7 +237,7 @@ def test_the_documented_affinity_example_prefers_a_cluster_and_limits_the_price(
 
 
 def test_the_cheapest_policy_fills_clusters_in_order_of_price():
-    page = read_page("administration/policies.md")
+    page = read_page("reference/scheduling-rules.md")
     assert "| `cheapest` | The cluster with the lowest `price`" in page
 
     found = ask(priced(Policy(score="cheapest")), job(7, cpu=1), "gcp").starts
