@@ -132,6 +132,9 @@ def ask(
     start, the output gives the reason for each cluster. The command changes neither the event log
     nor any cluster.
 
+    The source cluster is the cluster of your kubeconfig context. If mcs cannot identify that
+    cluster, and the answer depends on it, you must pass --cluster.
+
     Without NATS credentials, the command uses your kubeconfig. You then need permission to list the
     pods in the namespace of the manifest.
     """
@@ -179,6 +182,7 @@ def _simulate_on_log(
     podless_kinds: Sequence[str],
 ) -> AskReport:
     """Read the event log, and run the dry run in this process."""
+    from mcs.commands.cli_support.context_cluster import find_context_source
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import run_query
     from mcs.planning.ask.report import build_ask_report
@@ -189,10 +193,11 @@ def _simulate_on_log(
         contents = discover_pods(documents, namespace, podless_kinds, progress)
 
         async def simulate(history: History) -> AskReport:
+            state, is_live = await history.at(at), not (source.folder or source.demo_dir)
             result = simulate_pods(
-                await history.at(at),
+                state,
                 contents,
-                cluster=cluster,
+                cluster=cluster or await find_context_source(state, may_connect=is_live),
                 assume_elected=assume_elected,
                 on_progress=progress,
             )

@@ -20,7 +20,7 @@ from mcs.commands.cli_support.workloads import load_option, load_workload, sched
         ("mcs estimate diurnal --clusters 3 --nodes 20", "choose the size of the clusters"),
         ("mcs estimate bursts --policy binpack --policy spread", "compare placement policies"),
         ("mcs estimate bursts --pool extra=16cpu,64Gi,max=6", "clusters with an autoscaler"),
-        ("mcs estimate nodes.csv pods.csv", "a trace of your own cluster"),
+        ("mcs estimate nodes.csv pods.csv", "a trace of your own clusters"),
         notes="For the results and the workloads, see docs/observability/capacity-planning.md.",
     )
 )
@@ -34,7 +34,11 @@ from mcs.commands.cli_support.workloads import load_option, load_workload, sched
 )
 @option_with_env_var("--separate/--no-separate", default=True, hidden=True)
 @option_with_env_var(
-    "--clusters N", type=click.IntRange(1, 1000), default=4, help="Number of clusters."
+    "--clusters N",
+    type=click.IntRange(1, 1000),
+    default=None,
+    show_default="4, or those that a trace names",
+    help="Number of clusters.",
 )
 @option_with_env_var(
     "--nodes N",
@@ -99,7 +103,7 @@ def estimate(
     workload: tuple[str, ...],
     policies: tuple[str, ...],
     separate: bool,
-    clusters: int,
+    clusters: int | None,
     nodes: int | None,
     pods: int | None,
     load: float,
@@ -119,7 +123,8 @@ def estimate(
     shows how long pods wait, how well nodes are utilized, and how many nodes a federation saves.
 
     WORKLOAD is either a synthetic model (steady, bursts, diurnal or heavy-tail) or a trace, which
-    consists of CSV files that list nodes and pods.
+    consists of CSV files that list nodes and pods. To describe your own clusters, add the column
+    `cluster` to both files.
     """
     from mcs.commands.cli_support.output import create_console, echo_data
     from mcs.commands.cli_support.progress import QueryProgressDisplay

@@ -1,14 +1,14 @@
-"""`mcs history`: shows all events of one pod, with the duration of each stage."""
+"""`mcs history`: shows all events of a pod or a workload, with the duration of each stage."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from mcs.commands.cli_support import name_completion
 from mcs.commands.cli_support.name_completion import source_option
-from mcs.commands.cli_support.namespaces import namespace_option
+from mcs.commands.cli_support.namespaces import namespace_option, resolve_namespace
 from mcs.commands.cli_support.options import (
     at_option,
     format_help_epilog,
@@ -16,16 +16,12 @@ from mcs.commands.cli_support.options import (
     reading_options,
 )
 from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
-from mcs.commands.cli_support.pod_selection import parse_pod
-
-if TYPE_CHECKING:
-    from mcs.query.history import History
-    from mcs.query.pods.pod_history import PodHistory
 
 
 @click.command(
     epilog=format_help_epilog(
         ("mcs history step-3 -n default", ""),
+        ("mcs history job/train -n ml", "the pods of a Job, or of its last run"),
         ("mcs history default/step-3 -o json | jq '.[].stages_s'", "seconds by stage"),
     )
 )
@@ -34,29 +30,32 @@ if TYPE_CHECKING:
 @at_option
 @output_option()
 @reading_options
-@click.argument("pod", metavar="POD", nargs=-1, required=True, shell_complete=name_completion.pods)
+@click.argument(
+    "pod",
+    metavar="[KIND/]NAME",
+    nargs=-1,
+    required=True,
+    shell_complete=name_completion.pods_and_workloads,
+)
 def history(
     *, pod: tuple[str, ...], namespace: str, cluster: str, at: str, output: str, **options: Any
 ) -> None:
     """Show all events of a pod with the time between them, and the duration of each stage.
 
-    POD is NAME, pod/NAME or NAMESPACE/NAME. If several pods have used the same name, each pod is
-    shown separately.
+    Name a pod as NAME, pod/NAME or NAMESPACE/NAME. If several pods have used the same name, each
+    pod is shown separately. For a workload such as job/NAME, the command shows its pods, or the
+    pods of its last run if they have been deleted.
     """
     from mcs.commands.cli_support.output import create_console, echo_data
     from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
+    from mcs.query.explain_by_name import read_histories_by_name
     from mcs.query.pods.history_table import format_pod_histories, history_to_json
+    from mcs.query.pods.references import parse_name_argument
 
-    source, argument = pop_log_source(options), parse_pod(pod, namespace)
+    source = pop_log_source(options)
+    name = parse_name_argument(pod, namespace, default_namespace=resolve_namespace(namespace))
     validate_point_in_time_options(at)
-
-    async def read(log: History) -> list[PodHistory]:
-        key, *other_meanings = argument.pods
-        if other_meanings:
-            key = await log.find_pod(argument, cluster=cluster, at=at)
-        return await log.pod_history(str(key), cluster=cluster, at=at)
-
-    pods = run_query(source, read)
+    pods = run_query(source, lambda log: read_histories_by_name(log, name, cluster=cluster, at=at))
     if output in DATA_FORMATS:
         echo_data([history_to_json(each) for each in pods], output)
     else:

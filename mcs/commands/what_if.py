@@ -29,11 +29,10 @@ from mcs.commands.cli_support.workloads import load_option, load_workload, sched
         ("mcs what-if --since 2d --until 1d --load 1.5", "yesterday, with 50% more load"),
         ("mcs what-if --weight prod-a=3 --weight prod-b/ml=2", "try other weights"),
         ("mcs what-if --log /backup/mcs --since 30d", "from an exported event log"),
-        ("mcs what-if nodes.csv pods.csv --policy binpack", "a trace, as for `mcs estimate`"),
-        notes="For help with reading the results, see docs/observability/what-if.md.",
+        notes="For help with reading the results, see docs/observability/capacity-planning.md.",
     ),
 )
-@click.argument("workload", nargs=-1)
+@click.argument("workload", nargs=-1, metavar="")
 @option_with_env_var("--since TIME", default="1d", help=SINCE_HELP)
 @option_with_env_var("--until TIME", help="End time, in the same format as --since. Default: now.")
 @option_with_env_var(
@@ -65,7 +64,8 @@ from mcs.commands.cli_support.workloads import load_option, load_workload, sched
 @option_with_env_var(
     "--clusters N",
     type=click.IntRange(1, 1000),
-    default=4,
+    default=None,
+    hidden=True,
     help="Number of clusters over which the nodes of a trace are distributed.",
 )
 @output_option()
@@ -83,7 +83,7 @@ def what_if(
     reserve_after_s: int | None,
     fair_sharing: bool | None,
     weights: tuple[str, ...],
-    clusters: int,
+    clusters: int | None,
     output: str,
     **options: Any,
 ) -> None:
@@ -93,7 +93,7 @@ def what_if(
     Without options, the simulation should reproduce what happened, and the output shows how closely
     it does. The event log and the clusters are not changed.
 
-    To simulate a trace or a model instead of the event log, pass WORKLOAD as for `mcs estimate`.
+    To simulate a trace or a model instead of the event log, use `mcs estimate`.
     """
     from mcs.commands.cli_support.output import create_console, echo_data
     from mcs.commands.cli_support.progress import QueryProgressDisplay

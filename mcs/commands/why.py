@@ -71,7 +71,7 @@ def why(
     """Explain where a pod or a workload runs, or why it is Pending.
 
     Name a pod as NAME, pod/NAME or NAMESPACE/NAME. Name a workload as in kubectl, such as job/NAME
-    or deploy/NAME.
+    or deploy/NAME. If a workload's pods have been deleted, the answer describes its last run.
 
     The first lines give the answer and say what you can do. Each cluster's verdict follows, and
     then the pod's history and the evidence from the event log. For a workload, the output counts

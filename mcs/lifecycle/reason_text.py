@@ -45,27 +45,33 @@ _NO_FORECAST_TEXTS: Final = {
     NoForecastCause.WAITS_FOR_GROUP: "has no expected start while its group runs only in part",
 }
 
+_SOURCE_LABEL: Final = f"{SOURCE_LABELS}{{source}}={NAMESPACE_ENABLED}"
+_ENABLE_NAMESPACE: Final = (
+    f"create it in {{cluster}} if it is missing, and label it {NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
+)
 _REMEDIES: Final = {
-    Exclusion.NAMESPACE_NOT_ENABLED: (
-        f"create it if it is missing, and label it {NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
+    Exclusion.NAMESPACE_NOT_ENABLED: _ENABLE_NAMESPACE,
+    Exclusion.SOURCE_NOT_ACCEPTED: "run this command in {cluster}",
+    Exclusion.MISSING_OBJECT: "create it in {cluster}",
+    Exclusion.NO_RESULTS: (
+        "apply the output of `mcs manifests argo --namespace {detail}` in {cluster}"
     ),
-    Exclusion.MISSING_OBJECT: "create it",
-    Exclusion.NO_RESULTS: "apply the output of `mcs manifests argo --namespace {}` there",
-    Exclusion.MISSING_AT_HOME: "create it there",
+    Exclusion.MISSING_AT_HOME: "create it in {source}",
     Exclusion.CLAIM_ELSEWHERE: (
-        f"run the pod there, or label the claim here {SOURCE_LABELS}CLUSTER={NAMESPACE_ENABLED}, "
-        "if it has the same data"
+        f"if {{cluster}} has a claim with the same name and data, label that claim {_SOURCE_LABEL}"
     ),
-    Exclusion.OBJECT_ELSEWHERE: "run the pod there",
-    Exclusion.TARGET_NOT_ALLOWED: "run this command in the pod's own cluster",
-    Exclusion.STORAGE_NOT_ALLOWED: "run this command in the pod's own cluster",
+    Exclusion.OBJECT_ELSEWHERE: "the pod can run only in {source}",
+    Exclusion.TARGET_NOT_ALLOWED: "run this command in {source}",
+    Exclusion.STORAGE_NOT_ALLOWED: "run this command in {source}",
     Exclusion.STORAGE_NOT_OFFERED: (
-        "the class must exist there, and be listed under storage.classes in the TenancyPolicy"
+        "the class must exist in {cluster}, and be listed under storage.classes in the "
+        "TenancyPolicy"
     ),
     Exclusion.STORAGE_LIMIT: "delete unused claims, or raise storage.limit in its TenancyPolicy",
-    Exclusion.NO_RELAY: "install mcs there with --relay, so that the pod can reach its own cluster",
+    Exclusion.NO_RELAY: "install mcs in {cluster} with --relay, so that the pod can reach {source}",
     Exclusion.NO_SUCH_TARGET: "set the clustername annotation to another cluster in this list",
 }
+_NODE_MISMATCHES: Final = (Exclusion.NODE_SELECTOR, Exclusion.NODE_AFFINITY, Exclusion.TAINT)
 
 
 def format_reason(reason: Exclusion | TerminationCause) -> str:
@@ -105,8 +111,12 @@ def _format_rounded_up(seconds: int) -> str:
     return f"{hours} h" if hours <= 48 else f"{-(-hours // 24)} days"
 
 
-def format_verdict(verdict: Verdict) -> str:
-    """Describe a cluster's verdict on a pod, with the remedy if there is one."""
+def format_verdict(verdict: Verdict, cluster: str = "", source: str = "") -> str:
+    """Describe a cluster's verdict on a pod.
+
+    A remedy is added only if `cluster` and the pod's `source` are given, because it must say in
+    which cluster to act.
+    """
     match verdict:
         case Fits():
             return "fits, in a later cycle"
@@ -121,14 +131,14 @@ def format_verdict(verdict: Verdict) -> str:
         ):
             return f"the pod {describe_feature(feature[1])}"
         case Excluded():
-            return _format_exclusion(verdict)
+            return _format_exclusion(verdict, cluster, source)
         case GroupTooLarge(reserved=reserved):
             return f"not enough capacity for the whole group{RESERVED_NOTE if reserved else ''}"
         case _:
             assert_never(verdict)
 
 
-def _format_exclusion(verdict: Excluded) -> str:
+def _format_exclusion(verdict: Excluded, cluster: str, source: str) -> str:
     reason, detail = verdict.reason, verdict.detail
     if verdict.is_switched_off:
         return describe_switched_off(detail)
@@ -137,7 +147,15 @@ def _format_exclusion(verdict: Excluded) -> str:
     if reason is Exclusion.GROUP_ELSEWHERE and verdict.is_firm:
         return f"its group waits for cluster {detail}"
     words = f"{format_reason(reason)} ({detail})" if detail else format_reason(reason)
-    return f"{words}: {_REMEDIES[reason].format(detail)}" if reason in _REMEDIES else words
+    remedy = _REMEDIES.get(reason) if cluster and source else None
+    if not remedy or (reason is Exclusion.SOURCE_NOT_ACCEPTED and not detail.startswith("kubectl")):
+        return words
+    # Namespaces and ServiceAccounts are closed to other clusters until a label opens them.
+    if cluster != source and reason is Exclusion.NAMESPACE_NOT_ENABLED:
+        remedy += f" and {_SOURCE_LABEL}"
+    if cluster != source and reason is Exclusion.MISSING_OBJECT and "ServiceAccount " in detail:
+        remedy += f" with the label {_SOURCE_LABEL}"
+    return f"{words}: {remedy.format(detail=detail, cluster=cluster, source=source)}"
 
 
 def format_group_verdict(verdict: GroupVerdict) -> str:
@@ -175,6 +193,12 @@ def format_deferral(event: PodDeferred, pod: str = "") -> str:
     if event.recovery is None:
         if any(map(_is_caused_by_group, event.reasons.values())):
             return f"for advice, run `{format_why_command(event.namespace, pod)}`; {reasons}"
+        # An agent does not know the labels and taints of the nodes in other clusters.
+        verdicts = event.reasons.values()
+        if verdicts and all(
+            isinstance(v, Excluded) and v.reason in _NODE_MISMATCHES for v in verdicts
+        ):
+            return f"{reasons}. For advice, run `{format_why_command(event.namespace, pod)}`"
         return reasons
     progress = f"its group {format_recovery(event.recovery, event.namespace, pod)}"
     return progress if event.recovery.target else f"{progress}; {reasons}"
@@ -192,7 +216,7 @@ def _format_reasons(event: PodDeferred) -> str:
     if not event.reasons:
         return NO_CLUSTER
     lines = (
-        f"{name}: {format_verdict(event.reasons[name])}"
+        f"{name}: {format_verdict(event.reasons[name], name, event.source)}"
         for name in sort_by_relevance(event.reasons)
     )
     return "no cluster takes the pod: " + "; ".join(lines)

@@ -14,6 +14,7 @@ from typing import Final
 import numpy as np
 
 from mcs.decisions.groups.group_states import GroupView
+from mcs.decisions.queue.selection import create_queue
 from mcs.events.forecasts import Forecast, NoForecastCause
 from mcs.planning.futures.arrivals import ArrivalModel
 from mcs.planning.futures.correlation import CorrelatedFractions, estimate_correlation
@@ -34,6 +35,8 @@ DEFAULT_DRAWS: Final = 19
 """Number of samples. With 19, the median and the 90 % quantile are the 10th and 18th sample."""
 MAX_PLACEMENTS_FOR_QUICK_FORECAST: Final = 2000
 """Number of placements above which a forecast takes seconds, and is only made on request."""
+QUEUE_HEAD: Final = 20
+"""Number of pods at the head of the queue that are always forecast together."""
 
 _QUANTILES: Final = (0.5, 0.9)
 _TRIAL_LEVELS: Final = (0.5, 0.25)
@@ -72,7 +75,20 @@ def forecast(
     is_futile = not state.history.kinds and state.backlog.queue.count > _LONG_QUEUE
     if not waiting or is_futile:
         return forecasts
-    tied, lasting = set[str](), set[str]()
+    # The requested pods determine how long each future runs and how many futures there are. The web
+    # UI, `mcs status` and pod conditions request the whole head of the queue. A request for one of
+    # these pods must run the same simulations, or `mcs why` would show another forecast.
+    head = set(create_queue(state).list_uids(QUEUE_HEAD))
+    for batch in head, waiting - head:
+        if batch & waiting:
+            forecasts |= _forecast_together(state, batch, draws)
+    return {uid: forecasts[uid] for uid in uids}
+
+
+def _forecast_together(state: State, uids: Collection[str], draws: int) -> dict[str, Forecast]:
+    """Forecast when waiting pods start, from futures that the pods share."""
+    forecasts: dict[str, Forecast] = {}
+    waiting, tied, lasting = set(uids), set[str](), set[str]()
     for key in {state.backlog.proxies[uid].group_key for uid in waiting}:
         group = GroupView(state, key)
         members = waiting & group.members.declared.keys()
@@ -144,9 +160,10 @@ def _simulate_waits(
     workloads = [runs for kind, runs in state.history.kinds.items() if kind in active]
     correlation = estimate_correlation(workloads, state.now_ns // 1_000_000_000)
     arrivals = ArrivalModel(state)
-    random = create_seeded_generator("forecast", state.now_ns)
 
     def simulate(requested: Collection[str], level: float) -> FutureSimulation:
+        # The seed leaves out the time, so that a repeated request does not draw other futures.
+        random = create_seeded_generator(f"forecast/{min(uids)}", round(level * 1000))
         fractions = CorrelatedFractions(random, correlation, level)
         jobs = arrivals.generate_arrivals(random)
         future = FutureSimulation(copier, requested, durations, jobs, fractions)

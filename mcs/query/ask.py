@@ -4,16 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from functools import partial
+from typing import Final
 
 import msgspec
 
-from mcs.planning.ask.results import AskResult, DryRunResult
-from mcs.planning.ask.source_cluster import SourceCluster, resolve_source_cluster
+from mcs.errors import BadSettings
+from mcs.planning.ask.results import AskResult, DryRunAnswer, DryRunResult
+from mcs.planning.ask.source_cluster import SourceCluster, list_possible_sources
 from mcs.planning.ask.stages import dry_run_stages
 from mcs.planning.workloads.discovery import ManifestContents, find_workloads
 from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State
 from mcs.query.progress import ProgressCallback, QueryProgress, ignore_progress_or_notice
+
+_OUTCOMES: Final = {
+    DryRunAnswer.STARTS: "would start",
+    DryRunAnswer.WAITS: "would wait",
+    DryRunAnswer.UNKNOWN: "might not start",
+    DryRunAnswer.NEVER: "could never start",
+}
 
 
 def simulate_submission(
@@ -32,14 +41,14 @@ def simulate_submission(
         state: A state that the caller does not need afterwards.
         documents: Kubernetes objects.
         namespace: The namespace for objects that do not specify one.
-        cluster: The source cluster. If it is empty, the first source cluster is used.
+        cluster: The source cluster. If it is empty, all sources must give the same answer.
         assume_elected: Whether pods count as elected even without the `elect` annotation.
         podless_kinds: Kinds that mcs does not know, and that count as creating no pods.
         on_progress: Receives the progress of reading the objects and of checking the pods.
 
     Raises:
         BadManifest: The documents contain no workload, or an invalid object.
-        BadSettings: The cluster is not a source.
+        BadSettings: The cluster is not a source, or is empty although the answer depends on it.
     """
     contents = discover_pods(documents, namespace, podless_kinds, on_progress)
     return simulate_pods(
@@ -75,7 +84,50 @@ def simulate_pods(
     With `own_namespace_only`, the result reveals nothing about the namespaces in which the manifest
     creates no pods.
     """
-    source, templates = resolve_source_cluster(state, cluster), contents.templates
+    simulate = partial(
+        _simulate_in_source,
+        contents=contents,
+        assume_elected=assume_elected,
+        on_progress=on_progress,
+        own_namespace_only=own_namespace_only,
+    )
+    first, *others = sources = list_possible_sources(state, cluster)
+    snapshot = serialize_state(state) if others else b""
+    result, differing = simulate(state, first), set[int]()
+    for source in others:
+        answers = simulate(deserialize_state(snapshot), source, is_brief=True).answers
+        for index, (shown, other) in enumerate(zip(result.answers, answers, strict=True)):
+            if shown.answer != other.answer:
+                raise BadSettings(
+                    f"the answer depends on the source cluster ({shown.template.name} "
+                    f"{_OUTCOMES[shown.answer]} if created in {first}, but "
+                    f"{_OUTCOMES[other.answer]} if created in {source}): choose one of "
+                    f"{', '.join(sources)} as the source cluster (--cluster)"
+                )
+            if (shown.starts, shown.notes, shown.advice) != (
+                other.starts,
+                other.notes,
+                other.advice,
+            ):
+                differing.add(index)
+    note = f"every source cluster gives this answer, but the details apply only to {first}"
+    for index in differing:
+        shown = result.answers[index]
+        result.answers[index] = msgspec.structs.replace(shown, notes=(*shown.notes, note))
+    return result
+
+
+def _simulate_in_source(
+    state: State,
+    source: str,
+    *,
+    contents: ManifestContents,
+    assume_elected: bool,
+    on_progress: ProgressCallback,
+    own_namespace_only: bool,
+    is_brief: bool = False,
+) -> AskResult:
+    templates = contents.templates
     create_source = partial(
         SourceCluster,
         name=source,
@@ -89,11 +141,13 @@ def simulate_pods(
 
     is_unknown = list(map(create_source(state).is_election_unknown, templates))
     snapshot = serialize_state(state) if any(is_unknown) else b""
-    answers = dry_run_stages(state, templates, create_source, report)
+    answers = dry_run_stages(state, templates, create_source, report, is_brief=is_brief)
     doubtful = [n for n, each in enumerate(answers) if is_unknown[n] and each.waiting_pod_count]
     if doubtful:
         create_source = partial(create_source, assume_elected=True)
-        if_elected = dry_run_stages(deserialize_state(snapshot), templates, create_source, report)
+        if_elected = dry_run_stages(
+            deserialize_state(snapshot), templates, create_source, report, is_brief=True
+        )
         for index in doubtful:
             if if_elected[index].answer != answers[index].answer:
                 answers[index] = _mark_election_as_unknown(answers[index])

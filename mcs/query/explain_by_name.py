@@ -1,18 +1,21 @@
-"""Explains the pod or the workload that the argument of `mcs why` refers to."""
+"""Explains the pod or the workload that the argument of `mcs why` or `mcs history` refers to."""
 
 from __future__ import annotations
 
 import contextlib
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
 from mcs.errors import BadSettings, Forbidden
+from mcs.names import PodKey
 from mcs.projections.state import State
+from mcs.query.cached_history import CachedHistory
 from mcs.query.errors import NotInLog
 from mcs.query.history import History
-from mcs.query.listings.pods import PodFilter, list_pods
-from mcs.query.pods.references import NameArgument
+from mcs.query.listings.pods import PodFilter, PodRow, list_pods
+from mcs.query.pods.pod_history import PodHistory, read_histories_by_uid
+from mcs.query.pods.references import NameArgument, PodOrWorkload
 from mcs.query.scoped.client import ScopedQueryClient
 from mcs.query.why.answer import WhyAnswer
 from mcs.query.why.answers import (
@@ -23,8 +26,19 @@ from mcs.query.why.answers import (
     suggest_workload,
 )
 from mcs.query.why.explainer import PodExplanation
+from mcs.query.why.last_run import DeletedPod, LastRunFinder, answer_for_last_run
 
 _MAX_NAMESPACES: Final = 5
+
+
+class _FoundWorkload(NamedTuple):
+    """A workload with either its existing pods, or the deleted pods of its last run."""
+
+    reference: PodOrWorkload
+    state: State
+    time_ns: int
+    rows: list[PodRow]
+    deleted: list[DeletedPod]
 
 
 async def explain_by_name(
@@ -43,12 +57,66 @@ async def explain_by_name(
         NotInLog: The argument matches neither a pod nor a workload.
         BadSettings: `compare` is given for a workload.
     """
+    missing_pod, cached = None, None
+    if name.pods:
+        earlier = await history.locate(compare) if compare else None
+        cached = await history.read_into_cache()
+        try:
+            return await cached.explain(
+                name,
+                cluster=cluster,
+                at=at,
+                compare=earlier,
+                with_forecast=True,
+                with_evidence=True,
+            )
+        except NotInLog as error:
+            missing_pod = error
+    found = await _find_workload(history, name, cluster, at, missing_pod=missing_pod, cached=cached)
+    if compare:
+        example = found.rows[0].name if found.rows else found.deleted[0].answer.name
+        raise BadSettings(f"--compare needs a pod: name one, such as {example}")
+    if found.rows:
+        return answer_for_log_reader(found.state, found.reference, found.rows, found.time_ns)
+    return answer_for_last_run(found.reference, found.deleted, found.time_ns)
+
+
+async def read_histories_by_name(
+    history: History, name: NameArgument, *, cluster: str = "", at: str = ""
+) -> list[PodHistory]:
+    """Return the histories of the pods that `explain_by_name` would explain, oldest first.
+
+    Raises:
+        NotInLog: The argument matches neither a pod nor a workload.
+    """
     missing_pod = None
     if name.pods:
         try:
-            return await history.explain(name, cluster=cluster, at=at, compare=compare)
+            key = name.pods[0]
+            if name.likeliest != name.meanings[0]:
+                key = await history.find_pod(name, cluster=cluster, at=at)
+            return await history.pod_history(str(key), cluster=cluster, at=at)
         except NotInLog as error:
             missing_pod = error
+    found = await _find_workload(history, name, cluster, at, missing_pod=missing_pod, cached=None)
+    pods = sorted(
+        [(row.created, row.name, row.uid) for row in found.rows]
+        + [(pod.created, pod.name, pod.uid) for pod, *_ in found.deleted]
+    )
+    keys = {uid: PodKey(found.reference.namespace, pod) for _, pod, uid in pods}
+    return await read_histories_by_uid(history.reader, keys, at)
+
+
+async def _find_workload(
+    history: History,
+    name: NameArgument,
+    cluster: str,
+    at: str,
+    *,
+    missing_pod: NotInLog | None,
+    cached: CachedHistory | None,
+) -> _FoundWorkload:
+    """Find the workload for an argument that matches no pod, or raise `NotInLog`."""
     moment = await history.locate(at)
     state = await history.at(moment)
     for reference in (each for each in name.meanings if each.kind):
@@ -58,10 +126,13 @@ async def explain_by_name(
         # workload `train`. Unless the prefix looks like a kind, keep only the pods whose workload
         # has a recorded kind, as in `Job/train`.
         rows = [row for row in rows if reference == name.likeliest or "/" in row.workload]
-        if rows and compare:
-            raise BadSettings(f"--compare needs a pod: name one, such as {rows[0].name}")
         if rows:
-            return answer_for_log_reader(state, reference, rows, moment.time_ns)
+            return _FoundWorkload(reference, state, moment.time_ns, rows, [])
+        cached = cached or await history.read_into_cache()
+        finder = LastRunFinder(history.reader.log, cached.cache, moment)
+        deleted = await finder.find(reference, cluster)
+        if deleted and (reference == name.likeliest or deleted[0].answer.workload):
+            return _FoundWorkload(reference, state, moment.time_ns, [], deleted)
     _reject_claim(name)
     problem = _describe_missing_name(state, name, cluster, missing_pod)
     raise NotInLog(problem + format_switched_off_note(state, cluster))
@@ -117,7 +188,8 @@ def _describe_missing_name(
             f"there is no elected pod {reference.key}{workload}" if workload else str(missing_pod)
         )
     anywhere = find_pods(state, msgspec.structs.replace(reference, namespace=""), source)
-    if namespaces := sorted({row.namespace for row in anywhere}):
+    past = {key.namespace for key in state.history.kinds if key.owner == reference.name}
+    if namespaces := sorted({*past, *(row.namespace for row in anywhere)} - {reference.namespace}):
         options = " or ".join(f"-n {each}" for each in namespaces[:_MAX_NAMESPACES])
         return (
             f"{reference.kind}/{reference.name} has no elected pods in namespace "

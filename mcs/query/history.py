@@ -72,6 +72,11 @@ class History:
         self._fork = fork
         self._storage = storage
 
+    @property
+    def reader(self) -> StateReader:
+        """The log and its snapshots, for the queries of mcs itself. It is not a stable API."""
+        return self._reader
+
     # The following methods return the scheduler's state at a point in time.
 
     async def locate(self, at: PointInTime = "") -> ResolvedPointInTime:
@@ -204,14 +209,8 @@ class History:
         Raises:
             NotInLog: There is no such pod.
         """
-        reader = self._reader
         earlier = await self.locate(compare) if compare else None
-        # The cache keeps an index of the messages about each pod. By default, the index drops its
-        # oldest entries when it is full, which could lose the events of the requested pod.
-        # `indexed=sys.maxsize` removes the size limit.
-        cache = LogCache(reader.log, reader.snapshots, self._fork, indexed=sys.maxsize)
-        cached = CachedHistory(reader, cache)
-        await cached.fill_cache()
+        cached = await self.read_into_cache()
         return await cached.explain(
             pod, cluster=cluster, at=at, compare=earlier, with_forecast=True, with_evidence=True
         )
@@ -251,7 +250,11 @@ class History:
         assume_elected: bool = False,
         podless_kinds: Sequence[str] = (),
     ) -> AskResult:
-        """Find out whether the pods of parsed manifests would start now (`mcs ask`)."""
+        """Find out whether the pods of parsed manifests would start now (`mcs ask`).
+
+        Raises:
+            BadSettings: `cluster` is empty, and the answer depends on the source cluster.
+        """
         return simulate_submission(
             await self.at(),
             documents,
@@ -338,3 +341,13 @@ class History:
             return CachedHistory(reader, LogCache(reader.log, reader.snapshots, self._fork))
         previous.cache.switch_log_connection(reader.log, reader.snapshots)
         return CachedHistory(reader, previous.cache)
+
+    async def read_into_cache(self) -> CachedHistory:
+        """Return a cached view that has read the whole log, for queries about deleted pods."""
+        # By default, the cache's index of messages drops its oldest entries when it is full, which
+        # could lose the events of the requested pod. `indexed=sys.maxsize` removes the size limit.
+        reader = self._reader
+        cache = LogCache(reader.log, reader.snapshots, self._fork, indexed=sys.maxsize)
+        cached = CachedHistory(reader, cache)
+        await cached.fill_cache()
+        return cached

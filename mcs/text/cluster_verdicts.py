@@ -271,7 +271,7 @@ def _describe_verdict(evaluator: Evaluator, name: str, result: ClusterEvaluation
             # The caller names the holders of reserved nodes, so the general remark is left out.
             return describe_verdict(GroupTooLarge())
         case Excluded():
-            return describe_verdict(verdict)
+            return describe_verdict(verdict, name, proxy.source)
 
 
 def _describe_shortage(

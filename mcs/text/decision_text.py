@@ -134,18 +134,18 @@ def _describe_compaction(
             )
 
 
-def describe_verdict(verdict: Verdict) -> StyledText:
-    """Describe a cluster's verdict on a pod, colored by its outcome."""
+def describe_verdict(verdict: Verdict, name: str = "", source: str = "") -> StyledText:
+    """Describe a verdict like `format_verdict`, colored by its outcome."""
     style = {Fits: good, Excluded: bad}.get(type(verdict), wait)
-    return build_text(style(format_verdict(verdict)))
+    return build_text(style(format_verdict(verdict, name, source)))
 
 
-def describe_deferral_reasons(reasons: Mapping[str, Verdict]) -> StyledText:
-    """Describe why each cluster cannot run a pod."""
+def describe_deferral_reasons(reasons: Mapping[str, Verdict], source: str = "") -> StyledText:
+    """Describe why each cluster cannot run a pod, with remedies if its source is given."""
     if not reasons:
         return build_text(bad(NO_CLUSTER))
     parts = [
-        build_text(cluster(name), ": ", describe_verdict(reasons[name]))
+        build_text(cluster(name), ": ", describe_verdict(reasons[name], name, source))
         for name in sort_by_relevance(reasons)
     ]
     return join_texts(parts, "; ")
@@ -173,7 +173,7 @@ def _describe_placement(
         case PodPlaced():
             return build_text(verb("placed "), name, _describe_destination(event))
         case PodDeferred():
-            reasons = describe_deferral_reasons(event.reasons)
+            reasons = describe_deferral_reasons(event.reasons, event.source)
             if event.recovery is not None and event.recovery.target:
                 reasons = build_text(format_deferral(event))
             elif event.group is not None:

@@ -40,6 +40,7 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.kubernetes.objects.dependencies import CONSENT, SINGLE_SERVICES
+from mcs.kubernetes.status.pod_health import compute_pod_health
 from mcs.names import format_virtual_node_name
 from mcs.text.amounts import format_amounts
 from mcs.text.pod_names import PodNameIndex
@@ -251,6 +252,18 @@ def _describe_proxy(event: ProxyObserved | ProxyDeleting | ProxyGone) -> StyledT
             return build_text("proxy ", name, " is gone")
 
 
+def _describe_health(event: DelegateObserved) -> list[TextPiece]:
+    """Return what a delegate's phase hides: a status such as CrashLoopBackOff, and failures."""
+    health = compute_pod_health(event)
+    is_plain = health.status in {event.phase, "Completed", "Terminating", "ContainerCreating"}
+    parts = (
+        "" if is_plain or health.status in event.problem + health.last_failure else health.status,
+        f"{health.restarts} restart{'s' * (health.restarts > 1)}" if health.restarts else "",
+        health.last_failure,
+    )
+    return [build_text(", ", wait(part)) for part in parts if part]
+
+
 def _describe_delegate(
     event: DelegateObserved
     | DelegateReported
@@ -268,6 +281,7 @@ def _describe_delegate(
                 details += [": ", bad(event.problem)]
             elif not event.node:
                 details.append(", not bound to a node yet")
+            details += _describe_health(event)
             details += [", ", wait("being deleted")] if event.deleting else []
             details += [", and ", bad(event.blocker)] if event.blocker else []
             return build_text(name, " is ", style_phase(event.phase), *details)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 
 from mcs.events.volumes import ClaimState, ReportedClaim, choose_storage_class
-from mcs.kubernetes.consent import includes_target
+from mcs.kubernetes.consent import ALL_TARGETS, includes_target
 from mcs.kubernetes.objects.dependencies import CLAIM
 from mcs.names import NAMESPACE_ENABLED, STORAGE_LABELS
 from mcs.projections.claim_indexes import ClaimKey
@@ -33,10 +33,11 @@ def explain_staying_claim(state: State, key: ClaimKey, claim: ReportedClaim) -> 
     others = {each.name for each in members if "target" in each.roles and not each.removed}
     targets = [name for name in others - {key.cluster} if includes_target(consent, name)]
     if not targets:
-        label = f"{STORAGE_LABELS}TARGET={NAMESPACE_ENABLED}"
+        example = min(others - {key.cluster}, default=ALL_TARGETS)
+        label = f"{STORAGE_LABELS}{example}={NAMESPACE_ENABLED}"
         return (
-            "the namespace allows no target to store its data. To allow a target, run "
-            f"`kubectl label namespace {shlex.quote(key.namespace)} {label}`"
+            f"the namespace allows no target to store its data. To allow {example}, for example, "
+            f"run `kubectl label namespace {shlex.quote(key.namespace)} {label}`"
         )
     for target in targets:
         allowed = get_source_rule(state, target, key.cluster).storage_classes

@@ -12,6 +12,7 @@ import yaml
 from mcs import cli
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
+from mcs.commands.cli_support import context_cluster
 from mcs.events.decisions import Policy
 from mcs.events.observations import Phase
 from mcs.query.audit.export import copy_log_to_archive
@@ -233,3 +234,71 @@ def test_invalid_input_is_rejected_with_a_one_line_error(ask, text, arguments, w
     assert (code, shown) == (2, "")
     assert words in error
     assert len(error.splitlines()) == 1
+
+
+NOT_ELECTED = JOB.replace("multicluster.admiralty.io/elect", "team")
+
+
+def use_context(monkeypatch, tmp_path, name, cluster):
+    contexts = [{"name": name, "context": {"cluster": cluster}}]
+    (tmp_path / "config").write_text(json.dumps({"current-context": name, "contexts": contexts}))
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+
+
+@pytest.mark.parametrize(
+    ("context", "cluster"),
+    [
+        ("c2", "kubernetes"),
+        ("admin", "c2"),
+        ("arn:aws:eks:eu-west-1:1:cluster/c2", ""),
+        ("renamed", "gke_c1_europe-west4_c2"),
+        ("ann@c2.eu-west-1.eksctl.io", "c2.eu-west-1.eksctl.io"),
+    ],
+)
+def test_the_source_is_the_cluster_of_the_context(ask, monkeypatch, tmp_path, context, cluster):
+    use_context(monkeypatch, tmp_path, context, cluster)
+
+    assert ask(NOT_ELECTED.format(pods=1, cpu=4))[0] == 0
+    assert ask(NOT_ELECTED.format(pods=1, cpu=4), "--cluster", "c1")[0] == 11
+
+
+@pytest.mark.parametrize(("reached", "source"), [("c2", "c2"), ("stranger", ""), ("", "c1")])
+async def test_the_uid_of_a_cluster_outweighs_a_similar_name(
+    monkeypatch, tmp_path, reached, source
+):
+    state = two_clusters().state
+    uid = state.membership.members[reached].uid if reached == "c2" else reached
+    use_context(monkeypatch, tmp_path, "gke_project_zone_c1", "")
+    monkeypatch.setattr(context_cluster, "_fetch_uid", lambda _: asyncio.sleep(0, uid))
+
+    assert await context_cluster.find_context_source(state, may_connect=True) == source
+
+
+def test_an_unknown_source_is_required_only_if_the_answer_depends_on_it(ask):
+    code, _, error = ask(NOT_ELECTED.format(pods=1, cpu=4))
+    assert code == 2
+    assert "could never start if created in c1, but would start if created in c2" in error
+
+    code, text, _ = ask(NOT_ELECTED.format(pods=1, cpu=1))
+    assert code == 0
+    assert "the details apply only to c1" in text
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "cause"),
+    [
+        ("  parallelism", "\tparallelism", "line 6 has a tab"),
+        ("      containers", "    \tcontainers", "line 11 has a tab"),
+        ("  parallelism", "\xa0\xa0parallelism", "line 6 has a non-breaking space"),
+        ("kind: ", "kind:\xa0", "line 2 has a non-breaking space"),
+        (" ", "\xa0", "line 1 has a non-breaking space"),
+        ("  ", "\xa0 ", "line 4 has a non-breaking space"),
+        ("  name", "\xa0\xa0name", "line 4 has a non-breaking space"),
+        ("kind", "\u200bkind", "line 2 has an invisible character (U+200B)"),
+    ],
+)
+def test_an_error_names_the_invisible_character_that_caused_it(ask, old, new, cause):
+    code, _, error = ask(JOB.format(pods=1, cpu=1).replace(old, new))
+
+    assert code == 2
+    assert cause in error

@@ -11,7 +11,6 @@ import yaml
 
 from mcs import cli
 from mcs.history import open_history
-from tests.docs.pages import blocks
 from tests.log_builder import GIB, World, node
 from tests.planning.ask.manifests import (
     ELECT,
@@ -270,10 +269,20 @@ def test_the_kustomize_option_is_refused_with_the_remedy(ask):
     assert "kubectl kustomize overlay | mcs ask -f -" in output
 
 
-def test_the_documented_reasons_match_the_real_output(ask):
+def test_an_oversized_gang_and_an_unknown_kind_are_explained(ask):
     _, output = ask([job(8, "train", annotations=gang(8), gpu=8), WIDGET])
 
-    example = blocks("workloads/check-capacity.md", "console")[1].partition("\n")[2]
+    example = """
+        Job/train  8 pods of 8 nvidia.com/gpu
+          8 could never start: the group of 8 pods does not fit even into empty clusters
+          CLUSTER   VERDICT
+          c1        too small for the group of 8 pods: even when empty, it fits 2 such pods
+          c2        too small for the group of 8 pods: even when empty, it fits 2 such pods
+          all would start now with 2 nvidia.com/gpu
+        Widget/x
+          cannot tell: mcs does not know whether the kind Widget of example.com/v1 creates pods.
+          If it creates none, use --assume-no-pods Widget
+    """
     assert output.split() == example.split()
 
 

@@ -32,27 +32,34 @@ from tests.log_builder import excluded
         (excluded("backing-off", "QuotaExceeded"), "backing off (QuotaExceeded)"),
         (
             excluded("missing-object", "ServiceAccount ci/build"),
-            "missing object (ServiceAccount ci/build): create it",
+            (
+                "missing object (ServiceAccount ci/build): create it in c2 with the label "
+                "from.multicluster-scheduler/c1=enabled"
+            ),
+        ),
+        (
+            excluded("missing-in-its-own-cluster", "Secret ci/a of c1"),
+            "missing in its own cluster (Secret ci/a of c1): create it in c1",
         ),
         (
             excluded("namespace-not-enabled", "ci"),
             (
-                "namespace not enabled (ci): create it if it is missing, and label it "
-                "multicluster-scheduler=enabled"
+                "namespace not enabled (ci): create it in c2 if it is missing, and label it "
+                "multicluster-scheduler=enabled and from.multicluster-scheduler/c1=enabled"
             ),
         ),
         (
             excluded("results-not-accepted", "ci"),
             (
                 "results not accepted (ci): apply the output of "
-                "`mcs manifests argo --namespace ci` there"
+                "`mcs manifests argo --namespace ci` in c2"
             ),
         ),
         (GroupTooLarge(), "not enough capacity for the whole group"),
     ],
 )
 def test_each_verdict_has_the_expected_text(verdict, words):
-    assert format_verdict(verdict) == words
+    assert format_verdict(verdict, "c2", "c1") == words
 
 
 def test_every_reason_has_its_own_text():

@@ -1,10 +1,13 @@
 """Tests of forecasts of when a waiting pod will be placed."""
 
+import zlib
 from dataclasses import replace
 
 import msgspec
 import pytest
 
+from bench.forecasts import collect_waiting_jobs
+from mcs.decisions.queue.selection import create_queue
 from mcs.events import subjects
 from mcs.events.forecasts import Forecast, NoForecastCause
 from mcs.events.groups import Group
@@ -12,11 +15,14 @@ from mcs.events.observations import PodObserved
 from mcs.lifecycle.reason_text import format_forecast
 from mcs.planning.engine import fold_simulated_observations
 from mcs.planning.estimate.autoscaler import AutoscalerSettings
+from mcs.planning.estimate.synthetic import WorkloadSize, generate_workload
 from mcs.planning.estimate.workload_simulation import WorkloadSimulation, simulate_workload
-from mcs.planning.forecast import forecast
+from mcs.planning.forecast import QUEUE_HEAD, forecast
 from mcs.planning.futures.durations import MIN_PAST_RUNS
 from mcs.planning.workload import WorkloadPod
-from mcs.projections.serialization import serialize_state
+from mcs.projections.serialization import deserialize_state, serialize_state
+from mcs.query.status.model import MAX_WAITING
+from mcs.scheduler.forecaster import MAX_FORECAST_PODS
 from tests.planning.sample_workloads import cluster, gang, node, pod, workload
 from tests.support.observed_objects import rule
 
@@ -253,3 +259,20 @@ def test_a_forecast_is_formatted_with_rounded_times(likely_s, within_s, text):
 @pytest.mark.parametrize("cause", NoForecastCause)
 def test_a_missing_forecast_is_explained(cause):
     assert "start" in format_forecast(Forecast(cause=cause))
+
+
+def test_a_forecast_does_not_depend_on_which_other_pods_are_requested():
+    workload = generate_workload("steady", WorkloadSize(clusters=1, nodes=1, pods=90), 1)
+    states = (
+        deserialize_state(zlib.decompress(job.snapshot))
+        for job in collect_waiting_jobs(workload.speed_up_arrivals(2))
+    )
+    state = next(each for each in states if each.backlog.queue.count > 2)
+    uids = create_queue(state).list_uids(MAX_FORECAST_PODS)
+
+    together = forecast(state, uids, draws=3)
+
+    assert together[uids[0]].likely_s
+    for uid in uids[0], uids[-1]:
+        assert forecast(state, [uid], draws=3) == {uid: together[uid]}
+    assert QUEUE_HEAD == MAX_FORECAST_PODS == MAX_WAITING

@@ -121,7 +121,10 @@ def _decided(event):
         case PodDeferred():
             if event.group is not None:
                 return (f"{_named(event)}:", format_group_verdict(event.group))
-            why = [f"{name}: {format_verdict(it)}" for name, it in sorted(event.reasons.items())]
+            why = [
+                f"{name}: {format_verdict(it, name, event.source)}"
+                for name, it in sorted(event.reasons.items())
+            ]
             parts = (f"{_named(event)}:", "; ".join(why))
         case DelegateUpdated():
             parts = _list(f"{_named(event)} in {event.target}", "as its proxy was changed")

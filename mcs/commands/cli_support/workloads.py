@@ -43,7 +43,7 @@ scheduling_options: Final = combine_options(
 def load_workload(
     names: tuple[str, ...],
     *,
-    clusters: int = 4,
+    clusters: int | None = None,
     nodes: int | None = None,
     pods: int | None = None,
     seed: int = 0,
@@ -67,7 +67,9 @@ def load_workload(
             )
         defaults = WorkloadSize()
         size = WorkloadSize(
-            clusters=clusters, nodes=nodes or defaults.nodes, pods=pods or defaults.pods
+            clusters=clusters or defaults.clusters,
+            nodes=nodes or defaults.nodes,
+            pods=pods or defaults.pods,
         )
         check_limit(
             size.clusters * size.nodes,

@@ -25,6 +25,7 @@ from mcs.events import subjects
 from mcs.events.decisions import Excluded, Exclusion, Insufficient, PodPlaced
 from mcs.names import get_pool_of_prospective_node
 from mcs.planning.ask.empty_federation import EmptyFederation, PermanentObstacles, assume_healthy
+from mcs.planning.ask.mistakes import find_mistake
 from mcs.planning.ask.new_pods import NewPods, PredictedStart, admit_pods
 from mcs.planning.ask.node_slots import add_node_slots
 from mcs.planning.ask.pod_rules import check_pod_rules, collect_pod_rules
@@ -65,6 +66,7 @@ def dry_run_pods(
     *,
     alongside: Sequence[PodTemplate] = (),
     max_suggestions: int = MAX_SUGGESTIONS,
+    with_forecast: bool = True,
     on_result: Callable[[], None] = lambda: None,
 ) -> list[DryRunResult]:
     """Predict the result for each template if all their pods were created now in `source`.
@@ -75,6 +77,7 @@ def dry_run_pods(
         source: The cluster in which the pods would be created.
         alongside: Pods that are created first, and whose results are not needed.
         max_suggestions: The number of waiting templates that may get a suggestion.
+        with_forecast: Whether to forecast when waiting pods start.
         on_result: Called whenever a template has been judged.
 
     Raises:
@@ -89,7 +92,8 @@ def dry_run_pods(
         on_result()
     waiting = [each.waiting_pod_count for each in results if each.waiting_pod_count]
     if (
-        len(waiting) > MAX_WAITING_TEMPLATES_FOR_FORECAST
+        not with_forecast
+        or len(waiting) > MAX_WAITING_TEMPLATES_FOR_FORECAST
         or sum(waiting) > MAX_WAITING_PODS_FOR_FORECAST
     ):
         return results
@@ -189,8 +193,15 @@ class _DryRun:
             )
             if new.is_elected or row.cluster == self._source
         )
+        mistake = None
+        # The slots of `node_slots` look like resources, and must not appear in the advice.
+        if not (obstacles.could_ever_run or obstacles.oversized_group or new.nodes):
+            requests = {name: n for name, n in proxy.requests.items() if name not in self._slots}
+            pod = msgspec.structs.replace(proxy, requests=requests)
+            mistake = find_mistake(self._state, pod, verdicts)
         return msgspec.structs.replace(
             result,
+            advice=(mistake.summary, *mistake.advice) if mistake and mistake.advice else (),
             verdicts=verdicts,
             impossible_clusters=frozenset(obstacles.verdicts),
             group=self._state.backlog.get_group_verdict(proxy),

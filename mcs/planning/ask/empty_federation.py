@@ -265,5 +265,5 @@ def _find_exceeded_resource(requests: Resources, nodes: Sequence[NodeState]) -> 
 
 
 def _build_row(pod: Proxy, cluster: str, verdict: Verdict, detail: str = "") -> ClusterVerdict:
-    words = build_text(bad(format_verdict(verdict)), detail)
+    words = build_text(bad(format_verdict(verdict, cluster, pod.source)), detail)
     return ClusterVerdict(cluster=cluster, verdict=verdict, adapted=pod, score=0, words=words)

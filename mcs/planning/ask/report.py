@@ -247,6 +247,7 @@ def _build_sentences(entry: _Entry) -> Iterator[StyledText]:
     result = entry.result
     if result is not None and (outcome := _describe_outcome(result)):
         yield build_text("apart from that, " if entry.caveats else "", outcome)
+    yield from map(build_text, result.advice if result else ())
     if result is not None and result.forecast is not None:
         when = format_forecast(result.forecast) or NO_FORECAST
         yield build_text("the last pod " if result.waiting_pod_count > 1 else "", wait(when))

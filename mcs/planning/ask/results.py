@@ -63,6 +63,7 @@ class DryRunResult(msgspec.Struct, frozen=True, kw_only=True):
         is_elected: Whether mcs would place the pods. Other pods run in their source cluster.
         caveats: The reasons why mcs cannot tell whether this result is right.
         notes: Assumptions and advice, which do not affect the answer.
+        advice: The cause and the remedies, if a mistake keeps the pods out of every cluster.
         claims: The cluster that would store each claim of the pods, or "" if that is undecided.
     """
 
@@ -82,6 +83,7 @@ class DryRunResult(msgspec.Struct, frozen=True, kw_only=True):
     is_elected: bool = True
     caveats: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    advice: tuple[str, ...] = ()
     claims: Mapping[str, str] = {}
 
     @property

@@ -47,8 +47,8 @@ _UNREPORTED_KINDS: Final = (CONFIG_MAP, SECRET, CLAIM)
 _MAX_LISTED_OBJECTS: Final = 3
 
 
-def resolve_source_cluster(state: State, requested: str) -> str:
-    """Return the requested source cluster after validating it, or by default the first source.
+def list_possible_sources(state: State, requested: str = "") -> list[str]:
+    """Return the requested source cluster after validating it, or by default all sources.
 
     Raises:
         BadSettings: There is no such source cluster.
@@ -62,7 +62,7 @@ def resolve_source_cluster(state: State, requested: str) -> str:
         raise BadSettings("no cluster has joined the federation: see `mcs status`")
     if requested and requested not in sources:
         raise BadSettings(f"{requested!r} is not a source cluster: use one of {', '.join(sources)}")
-    return requested or sources[0]
+    return [requested] if requested else sources
 
 
 class SourceCluster:
@@ -131,8 +131,8 @@ class SourceCluster:
             return self._explain_missing_annotation(template)
         if self.is_known and not self._is_enabled(namespace):
             return (
-                f"namespace {namespace} is missing or not enabled for mcs. Label it "
-                f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
+                f"namespace {namespace} is missing or not enabled for mcs. In {self.name}, run "
+                f"`kubectl label namespace {namespace} {NAMESPACE_LABEL}={NAMESPACE_ENABLED}`"
             )
         return ""
 

@@ -28,13 +28,16 @@ def dry_run_stages(
     templates: Sequence[PodTemplate],
     create_source: Callable[[State], SourceCluster],
     on_progress: Callable[[int], None],
+    *,
+    is_brief: bool = False,
 ) -> list[DryRunResult]:
     """Return a result for each template. This function modifies `state`.
 
     The first stages of all workflows start together with the other pods. Each later stage gets its
     own copy of the current state, and shares it only with the pods that belong to no workflow.
     A claim stays in the cluster in which an earlier stage has provisioned it.
-    `on_progress` receives the number of templates that have been judged so far.
+    `on_progress` receives the number of templates that have been judged so far. `is_brief` leaves
+    out forecasts and suggestions.
 
     Raises:
         BadManifest, BadGroup, BadQuantity: The pods would be rejected, or there are too many.
@@ -52,7 +55,7 @@ def dry_run_stages(
         )
     snapshot = serialize_state(state) if later else b""
     results: dict[int, DryRunResult] = {}
-    judged, suggestions_left = count(1), MAX_SUGGESTIONS
+    judged, suggestions_left = count(1), 0 if is_brief else MAX_SUGGESTIONS
     provisioned: dict[ClaimKey, str] = {}
     for indexes in (first, *later.values()):
         copy = state if indexes is first else deserialize_state(snapshot)
@@ -65,6 +68,7 @@ def dry_run_stages(
             source,
             alongside=() if indexes is first else others,
             max_suggestions=suggestions_left,
+            with_forecast=not is_brief,
             on_result=lambda: on_progress(next(judged)),
         )
         provisioned = source.volumes.provisioned

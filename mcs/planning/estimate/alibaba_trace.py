@@ -10,8 +10,10 @@ header:
 
 As an extension, the pod list may have the column `group`. Pods with the same value form a gang.
 
-The trace describes a single cluster. The reader distributes its nodes over several clusters and
-gives each pod a random source cluster. The workload's notes list all such approximations.
+Both lists may also have the column `cluster`. Without it, the reader distributes the nodes over
+several clusters and gives each pod a random source cluster. The workload's notes list all such
+approximations. The pods of the published trace use only about 1% of its capacity, so that trace
+needs an option such as `--load 300`.
 """
 
 from __future__ import annotations
@@ -26,6 +28,12 @@ from typing import Final
 from mcs.errors import BadSettings
 from mcs.kubernetes.pods.pod_groups import MAX_GROUP_SIZE
 from mcs.planning.estimate.csv_table import CsvRow, count_lines, read_csv_table
+from mcs.planning.estimate.trace_clusters import (
+    CLUSTER_COLUMNS,
+    ClusterColumn,
+    TraceClusters,
+    choose_clusters,
+)
 from mcs.planning.limits import MAX_NODES, MAX_PODS, MAX_SPAN_S, MAX_YEARS, check_limit
 from mcs.planning.statistics import GPU_MILLI, MILLI_PER_GPU
 from mcs.planning.workload import (
@@ -60,7 +68,7 @@ _ROWS_PER_PROGRESS_REPORT: Final = 1000
 def read_alibaba_trace(
     paths: Sequence[Path],
     *,
-    clusters: int,
+    clusters: int | None,
     seed: int,
     limit: int | None = None,
     progress: Callable[[int, int], None] = lambda _done, _total: None,
@@ -69,7 +77,8 @@ def read_alibaba_trace(
 
     Args:
         paths: The files, in any order. Each is a list of nodes or a list of pods.
-        clusters: The number of clusters to distribute the nodes over.
+        clusters: The number of clusters to distribute the nodes over, or None for the clusters
+            that the files name.
         seed: The seed for choosing each pod's source cluster.
         limit: The maximum number of pods to use, or None for all. A gang is never cut in two.
         progress: A function that receives the number of rows read and the total number of lines.
@@ -78,13 +87,14 @@ def read_alibaba_trace(
         BadSettings: A file cannot be read or is invalid, or the files together exceed a limit.
     """
     lines = _count_lines_within_limits(paths)
-    nodes: list[Node] = []
+    nodes: list[tuple[Node, str]] = []
+    node_clusters, pod_clusters = ClusterColumn(), ClusterColumn()
     pods: list[_PodRecord] = []
     notes: list[str] = []
     seen: dict[tuple[str, str], Path] = {}
     shapes: dict[PodShape, PodShape] = {}
     for path in paths:
-        table = read_csv_table(path, _TABLE_KINDS, optional=(GROUP_COLUMN,))
+        table = read_csv_table(path, _TABLE_KINDS, optional=(GROUP_COLUMN, *CLUSTER_COLUMNS))
         key = _TABLE_KINDS[table.kind][0]
         for row in table.rows:
             name = row.get_text(key)
@@ -97,9 +107,9 @@ def read_alibaba_trace(
             if len(seen) % _ROWS_PER_PROGRESS_REPORT == 0:
                 progress(len(seen), lines)
             if table.kind == _NODE_LIST:
-                nodes.append(_parse_node(row))
+                nodes.append((_parse_node(row), node_clusters.read(row)))
             else:
-                pods.append(_PodRecord(row, shapes))
+                pods.append(_PodRecord(row, shapes, pod_clusters))
         notes += [
             f"Left out: {path.name} line {line}, which is a total." for line in table.total_lines
         ]
@@ -110,9 +120,10 @@ def read_alibaba_trace(
         raise BadSettings(
             f"no {missing} in {_join_names(paths)}: pass both a list of nodes and a list of pods"
         )
-    if len(nodes) < clusters:
+    chosen = choose_clusters(node_clusters, pod_clusters, clusters, seed)
+    if len(nodes) < (count := len(chosen.names)):
         raise BadSettings(
-            f"{len(nodes)} nodes in {_join_names(paths)} are too few for {clusters} clusters: "
+            f"{len(nodes)} nodes in {_join_names(paths)} are too few for {count} clusters: "
             f"pass --clusters {len(nodes)} or less"
         )
     if not any(pod.ran for pod in pods):
@@ -121,7 +132,7 @@ def read_alibaba_trace(
             "scheduled_time to the time at which each pod started"
         )
     workload = _build_workload(
-        nodes, pods, clusters=clusters, seed=seed, limit=limit, name=_join_names(paths)
+        nodes, pods, clusters=chosen, seed=seed, limit=limit, name=_join_names(paths)
     )
     return replace(workload, notes=(*workload.notes, *notes))
 
@@ -138,16 +149,19 @@ def _count_lines_within_limits(paths: Sequence[Path]) -> int:
 
 
 def _build_workload(
-    nodes: list[Node],
+    nodes: list[tuple[Node, str]],
     rows: list[_PodRecord],
     *,
-    clusters: int,
+    clusters: TraceClusters,
     seed: int,
     limit: int | None,
     name: str,
 ) -> SimulatedWorkload:
-    names = [f"cluster{number}" for number in range(1, clusters + 1)]
-    sorted_nodes = sorted(nodes, key=_get_node_sort_key)
+    names = clusters.names
+    by_cluster: dict[str, list[Node]] = {cluster: [] for cluster in names}
+    sorted_nodes = sorted(nodes, key=lambda each: _get_node_sort_key(each[0]))
+    for number, (node, value) in enumerate(sorted_nodes):
+        by_cluster[clusters.by_value.get(value, names[number % len(names)])].append(node)
     ran = sorted((row for row in rows if row.ran), key=lambda row: (row.created_s, row.name))
     taken = ran[:limit]
     groups = {row.group for row in taken if row.group}
@@ -159,12 +173,10 @@ def _build_workload(
             f"{taken[-1].created_s} s, more than {MAX_YEARS} years later: correct the "
             "creation_time of one of these pods"
         )
-    pods = _create_pods(taken, names, seed)
+    pods = _create_pods(taken, clusters, seed)
     never_ran = len(rows) - len(ran)
     notes = [
-        f"Nodes are distributed over {clusters} clusters, pods at random (seed {seed})."
-        if clusters > 1
-        else "All nodes are in one cluster.",
+        clusters.note,
         "The GPUs of a node are pooled: two half-free devices count as one free device.",
         "Priority follows from QoS: LS > Guaranteed > Burstable > BE.",
         "Pods run as long as in the trace. Pods that outlast the trace stop at its end.",
@@ -184,8 +196,7 @@ def _build_workload(
     return SimulatedWorkload(
         name=name,
         clusters=tuple(
-            ClusterDefinition(name=cluster, nodes=tuple(sorted_nodes[number::clusters]))
-            for number, cluster in enumerate(names)
+            ClusterDefinition(name=cluster, nodes=tuple(by_cluster[cluster])) for cluster in names
         ),
         pods=pods,
         notes=tuple(notes),
@@ -193,27 +204,36 @@ def _build_workload(
 
 
 def _create_pods(
-    rows: Sequence[_PodRecord], clusters: Sequence[str], seed: int
+    rows: Sequence[_PodRecord], clusters: TraceClusters, seed: int
 ) -> tuple[WorkloadPod, ...]:
-    """Convert rows, which are sorted by creation time, to pods in random source clusters."""
+    """Convert rows, which are sorted by creation time, to pods in their source clusters."""
     sizes = Counter(row.group for row in rows if row.group)
     for group, size in sizes.most_common(1):
         check_limit(size, MAX_GROUP_SIZE, f"group {group} has {{}} pods", "split the group")
     random = create_seeded_generator("alibaba", seed)
     # All members of a gang are created in the same cluster.
-    sources = {group: random.choice(clusters) for group in sizes}
-    return tuple(
-        row.to_pod(
-            sources.get(row.group) or random.choice(clusters), rows[0].created_s, sizes[row.group]
-        )
-        for row in rows
-    )
+    sources = {group: random.choice(clusters.names) for group in sizes}
+    first_members: dict[str, _PodRecord] = {}
+    pods = []
+    for row in rows:
+        named = clusters.by_value.get(row.cluster)
+        first = first_members.setdefault(row.group, row)
+        if named and row.group and first.cluster != row.cluster:
+            raise BadSettings(
+                f"group {row.group} has {first.name} in cluster {first.cluster} and {row.name} in "
+                f"cluster {row.cluster}: give the pods one cluster, or separate groups"
+            )
+        source = named or sources.get(row.group) or random.choice(clusters.names)
+        pods.append(row.to_pod(source, rows[0].created_s, sizes[row.group]))
+    return tuple(pods)
 
 
 class _PodRecord:
     """A validated row of the trace's pod list."""
 
-    def __init__(self, line: CsvRow, shapes: dict[PodShape, PodShape]) -> None:
+    def __init__(
+        self, line: CsvRow, shapes: dict[PodShape, PodShape], clusters: ClusterColumn
+    ) -> None:
         """Parse a row. `shapes` is a cache that lets pods with equal shapes share one object."""
         self.name = line.get_text("name")
         self.group = _get_optional_text(line, GROUP_COLUMN)
@@ -232,6 +252,7 @@ class _PodRecord:
         self.created_s = line.get_number("creation_time")
         deleted_s = line.get_number("deletion_time")
         self.ran = bool(_get_optional_text(line, "scheduled_time"))
+        self.cluster = clusters.read(line) if self.ran else ""
         began_s = line.get_number("scheduled_time") if self.ran else deleted_s
         if deleted_s < began_s:
             raise line.build_error(f"deletion_time {deleted_s} is before scheduled_time {began_s}")

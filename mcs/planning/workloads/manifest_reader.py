@@ -32,6 +32,10 @@ _JSON_STRING: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"?')
 _HELM_DOWNLOAD: Final = re.compile(r"\A(?:(?:Pulled|Digest): .*\n)++")
 _HELM_SECTION: Final = re.compile(r"^(HOOKS|MANIFEST|NOTES):\r?$", re.MULTILINE)
 _HELM_RELEASE: Final = re.compile(r"^NAME: .*\nLAST DEPLOYED: ", re.MULTILINE)
+_INVISIBLE: Final = "\xa0\u2000-\u200b\u202f\u3000\ufeff"
+_INVISIBLE_CHARACTER: Final = re.compile(f"[{_INVISIBLE}]")
+# This matches a tab in the indentation, or an invisible character before or directly after a key.
+_BAD_SPACE: Final = re.compile(rf"^[ -]*+(?:\t|(?:[\w./\"-]++: *+)?[{_INVISIBLE}])", re.MULTILINE)
 _json_decoder: Final = json.JSONDecoder(parse_float=parse_float, parse_constant=parse_float)
 
 
@@ -63,9 +67,11 @@ class ManifestReader:
                 documents = [each for each in self._parse(text, line) if each is not None]
                 objects += [_check_object(each, line) for each in documents]
             except BadManifest as error:
-                raise BadManifest(f"{name}: {error}") from error
+                # Tabs are valid in JSON, and in YAML that could be parsed.
+                cause = _describe_bad_space(text.replace("\t", " "), line)
+                raise BadManifest(f"{name}: {error}{cause}") from error
             except yaml.YAMLError as error:
-                problem = _describe_yaml_error(error, line)
+                problem = _describe_yaml_error(error, text, line)
                 raise BadManifest(f"{name} is not valid YAML or JSON: {problem}") from error
         return objects
 
@@ -189,6 +195,9 @@ def _check_object(document: object, line: int) -> Json:
         )
     if str(document.get("apiVersion")).startswith("kustomize.config.k8s.io/"):
         raise BadManifest(f"line {line}: {describe_kustomization('FOLDER')}")
+    # A line that is indented with non-breaking spaces is valid YAML, but becomes a top-level key.
+    for key in filter(_INVISIBLE_CHARACTER.match, map(str, document)):
+        raise BadManifest(f"line {line}: the document has the unknown field {key[:40]!r}")
     missing = [
         key
         for key in ("apiVersion", "kind")
@@ -207,8 +216,23 @@ def describe_kustomization(folder: str) -> str:
     return f"mcs does not build kustomizations. Run `kubectl kustomize {folder} | mcs ask -f -`"
 
 
-def _describe_yaml_error(error: yaml.YAMLError, first_line: int) -> str:
+def _describe_bad_space(text: str, first_line: int) -> str:
+    """Return a sentence about the first character that only looks like a space, or ""."""
+    match = _BAD_SPACE.search(text)
+    if match is None:
+        return ""
+    line, character = first_line + text.count("\n", 0, match.start()), match[0][-1]
+    names = {"\t": "a tab", "\xa0": "a non-breaking space"}
+    name = names.get(character, f"an invisible character (U+{ord(character):04X})")
+    return f". Note that line {line} has {name}: use only ordinary spaces"
+
+
+def _describe_yaml_error(error: yaml.YAMLError, text: str, first_line: int) -> str:
     if isinstance(error, yaml.MarkedYAMLError) and (mark := error.problem_mark):
         context = f" {error.context}" if error.context else ""
+        # A tab in another line can be a valid part of a script, so only the failing line counts.
+        *earlier, failing = text.split("\n", mark.line + 1)[: mark.line + 1]
+        lines = [*(each.replace("\t", " ") for each in earlier), failing]
+        context += _describe_bad_space("\n".join(lines), first_line)
         return f"line {first_line + mark.line}, column {mark.column + 1}: {error.problem}{context}"
     return f"the document that starts in line {first_line} contains a control character"

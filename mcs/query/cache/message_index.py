@@ -63,6 +63,24 @@ def build_cluster_or_namespace_key(name: str) -> str:
     return f"@{name}"
 
 
+def build_workload_key(namespace: str, name: str) -> str:
+    """Return the index key of the reports about pods that may belong to a workload of this name."""
+    return f"{namespace}//{name}"
+
+
+def _list_workload_names(event: ProxyObserved) -> set[str]:
+    """Return every name under which `belongs_to_workload` could match a pod."""
+    kind, _, own = event.workload.rpartition("/")
+    prefix = event.name.rpartition("-")[0]
+    parent, _, suffix = (own or prefix).rpartition("-")
+    names = {own, prefix if kind in {"", "Deployment"} else ""}
+    if suffix.isdecimal() or not own:
+        names.add(parent)
+    if event.group is not None and event.group.inferred:
+        names.update(event.group.name.split("/")[1:2])
+    return names - {""}
+
+
 def get_clusters_and_namespace(event: Observation | Decision) -> set[str]:
     """Return the clusters and the `SOURCE/NAMESPACE` that a decision concerns."""
     if isinstance(event, PodPlaced | PlacementWithdrawn | ProxyDecision):
@@ -140,6 +158,8 @@ def _list_keys(event: Observation | Decision, source: str, subject: str) -> Iter
         yield f"{event.namespace}/{event.name}"
         if isinstance(event, PodPlaced):
             yield from (id.rpartition(".")[0] for id in event.victims if "." in id)
+        elif isinstance(event, ProxyObserved):
+            yield from (build_workload_key(event.namespace, n) for n in _list_workload_names(event))
     elif isinstance(event, _DELEGATE):
         yield event.placement.rpartition(".")[0]
     elif isinstance(event, OperatorCommanded):

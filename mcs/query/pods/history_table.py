@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
@@ -27,6 +28,7 @@ _STYLES: Final = {
     PodStage.ENDED: "bright_black",
     PodStage.OVER: "bright_black",
 }
+_MAX_NAMES: Final = 10
 CREATED: Final = "created"
 _NOTE: Final = (
     "The time of creation is the pod's creationTimestamp: the API server's clock, in whole seconds."
@@ -34,14 +36,22 @@ _NOTE: Final = (
 
 
 def format_pod_histories(histories: Sequence[PodHistory]) -> RenderableType:
-    """Format the events and the stages of each pod that had the requested name."""
+    """Format the events and the stages of each pod with the requested name or workload."""
     parts: list[RenderableType] = []
-    for number, history in enumerate(histories, 1):
+    totals, numbers = Counter(each.pod.name for each in histories), Counter[str]()
+    shown = set([*totals][-_MAX_NAMES:])
+    for history in (each for each in histories if each.pod.name in shown):
+        name = history.pod.name
+        numbers[name] += 1
         parts += [
-            to_rich_text(_format_heading(history, number, len(histories))),
+            to_rich_text(_format_heading(history, numbers[name], totals[name])),
             _format_steps(history),
         ]
         parts += [_format_stages(history), Text()]
+    if len(shown) < len(totals):
+        parts.append(
+            Text(f"These are the last {len(shown)} of {len(totals)} pods. -o json has all.")
+        )
     parts.append(to_rich_text(build_text(quiet(_NOTE))))
     return Group(*parts)
 

@@ -58,5 +58,5 @@ def describe_missing_pod(known: Collection[ProxyName], key: PodKey, cluster: str
     pods = sorted({f"{each.namespace}/{each.name}" for each in known})
     similar = difflib.get_close_matches(str(key), pods, n=_MAX_SUGGESTIONS)
     if not similar:
-        return f"{problem}: check the name, or list the pods with `mcs get pods`"
+        return f"{problem}: check the name and the elect annotation, or run `mcs get pods`"
     return f"{problem}; similar pod names: {', '.join(similar)}"

@@ -10,7 +10,7 @@ times come from NATS.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import aclosing
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -41,7 +41,7 @@ from mcs.query.pods.shared_deferrals import SharedDeferralTracker, drop_supersed
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
-from mcs.text.pod_names import ProxyName, split_placement_id_leniently
+from mcs.text.pod_names import PodNameIndex, ProxyName, split_placement_id_leniently
 
 _MESSAGES_PER_REPORT: Final = 1000
 
@@ -131,11 +131,31 @@ async def read_pod_histories(
     Raises:
         NotInLog: There is no such pod.
     """
+    lines, names, until_ns = await _read_lines(reader, [key], at)
+    uids = find_pod_uids_by_name(names, key, cluster, at)
+    return [build_pod_history(uid, names.proxies[uid], lines, until_ns) for uid in uids]
+
+
+async def read_histories_by_uid(
+    reader: StateReader, pods: Mapping[str, PodKey], at: str
+) -> list[PodHistory]:
+    """Read the histories up to the time `at` of the pods with these uids and names."""
+    lines, names, until_ns = await _read_lines(reader, pods.values(), at)
+    by_uid: dict[str, list[LogLine]] = {uid: [] for uid in pods}
+    for line in lines:
+        by_uid.get(line.uid, []).append(line)
+    return [build_pod_history(uid, names.proxies[uid], by_uid[uid], until_ns) for uid in pods]
+
+
+async def _read_lines(
+    reader: StateReader, keys: Collection[PodKey], at: str
+) -> tuple[list[LogLine], PodNameIndex, int]:
+    """Return the events of the pods with these names, all pod names, and the Unix time of `at`."""
     moment, formatter = await reader.locate_point_in_time(at), LogFormatter()
     formatter.names.record_state(await reader.load_initial_state())
     lines: list[LogLine] = []
-    wanted, done = (key.namespace, key.name), 0
-    shared = SharedDeferralTracker(lambda line: line.proxy is not None and line.proxy[1:] == wanted)
+    wanted, done = {(key.namespace, key.name) for key in keys}, 0
+    shared = SharedDeferralTracker(lambda line: line.proxy is not None and line.proxy[1:] in wanted)
     async with aclosing(read_chronologically(reader.log, moment.ends)) as messages:
         async for stored in messages:
             # Some events contain only a pod's uid, and they can come before the event that contains
@@ -145,15 +165,12 @@ async def read_pod_histories(
                 line
                 for original in formatter.format_message(stored)
                 for line in shared.expand(original)
-                if line.uid and (line.proxy is None or line.proxy[1:] == wanted)
+                if line.uid and (line.proxy is None or line.proxy[1:] in wanted)
             ]
             done += 1
             if done % _MESSAGES_PER_REPORT == 0:
                 reader.on_progress(QueryProgress("reading", done, moment.ends.total_messages))
-    return [
-        build_pod_history(uid, formatter.names.proxies[uid], lines, moment.time_ns)
-        for uid in find_pod_uids_by_name(formatter.names, key, cluster, at)
-    ]
+    return lines, formatter.names, moment.time_ns
 
 
 def build_pod_history(

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import logging
 import zlib
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
 import msgspec
@@ -90,8 +91,13 @@ def compute_response(
 
     `time_ns` is the Unix time that the state belongs to.
     """
+    return build_response(lambda: _compute_answer(state, time_ns, scope, query), query)
+
+
+def build_response(compute: Callable[[], object], query: ScopedQuery) -> QueryResponse:
+    """Return the response with the answer that `compute` returns, or with its error."""
     try:
-        encoded = msgspec.json.encode(_compute_answer(state, time_ns, scope, query))
+        encoded = msgspec.json.encode(compute())
         body = zlib.compress(encoded)
     except MemoryError:
         return build_error_response(

@@ -16,12 +16,16 @@ import msgspec
 import mcs
 from mcs.errors import BadSettings, NoSuchMoment, Unavailable
 from mcs.events import subjects
+from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.names import parse_cluster_name
 from mcs.ports import ChildProcessRunner, RequestReplyClient
+from mcs.query.errors import NotInLog
 from mcs.query.history import History
-from mcs.query.scoped.answers import QueryScope, compute_response, describe_failure
-from mcs.query.scoped.messages import QUERY_TYPES, AskQuery, ScopedQuery
+from mcs.query.pods.references import PodOrWorkload
+from mcs.query.scoped.answers import QueryScope, build_response, compute_response, describe_failure
+from mcs.query.scoped.messages import QUERY_TYPES, AskQuery, ScopedQuery, WhyQuery
 from mcs.query.scoped.slots import QuerySlots, TooManyQueries
+from mcs.query.why.last_run import LastRunFinder, answer_for_last_run
 from mcs.runtime.control.queries import (
     QUERIES,
     QUERY_TIME_LIMIT_S,
@@ -131,14 +135,30 @@ class QueryServer:
                 state = await cache.at(moment.ends) if query.at else cache.state
                 # The cache modifies `state` in place whenever other tasks run. Do not await
                 # anything before the fork, or the child could get the state of a different time.
-                return await self._fork.start(
+                encoded = await self._fork.start(
                     lambda: msgspec.msgpack.encode(
                         compute_response(state, moment.time_ns, scope, query)
                     )
                 )
+                if isinstance(query, WhyQuery) and _is_not_found(encoded):
+                    return await self._explain_last_run(scope, query, moment) or encoded
+                return encoded
         except TimeoutError:
             _logger.warning("stopped a query from %s at the time limit", scope)
             return msgspec.msgpack.encode(self._describe_timeout(query))
+
+    async def _explain_last_run(
+        self, scope: QueryScope, query: WhyQuery, moment: ResolvedPointInTime
+    ) -> bytes:
+        """Return the response about deleted pods, or no bytes if the log has no such pods."""
+        reference = PodOrWorkload(namespace=scope.namespace or "", name=query.name, kind=query.kind)
+        finder = LastRunFinder(self._history.reader.log, self._cached.cache, moment)
+        pods = await finder.find(reference, scope.source, scope.oldest_pod_ns)
+        if not pods:
+            return b""
+        return msgspec.msgpack.encode(
+            build_response(lambda: answer_for_last_run(reference, pods, moment.time_ns), query)
+        )
 
     def _describe_timeout(self, query: ScopedQuery) -> QueryResponse:
         remedy = "try again, or ask about fewer pods"
@@ -148,6 +168,10 @@ class QueryServer:
             Unavailable,
             f"the query exceeded the time limit of {MAX_RUNNING_TIME_S} seconds: {remedy}",
         )
+
+
+def _is_not_found(response: bytes) -> bool:
+    return msgspec.msgpack.decode(response, type=QueryResponse).error_kind == NotInLog.__name__
 
 
 def _decode_request(sender: str, data: bytes) -> tuple[QueryScope, ScopedQuery]:

@@ -69,6 +69,8 @@ class PodAnswer(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         source: The cluster in which the pod was created.
         status: A `PodStatus`, or `DELETED`.
+        display_status: What kubectl shows, such as `CrashLoopBackOff`, or a past pod's result.
+        restarts: How often the pod's containers have restarted.
         cluster: The cluster in which the pod runs or ran, if any.
         node: The node on which the pod runs or ran, if any.
         created: The pod's creationTimestamp, if it is known.
@@ -86,6 +88,8 @@ class PodAnswer(msgspec.Struct, frozen=True, kw_only=True):
     uid: str
     workload: str = ""
     status: str
+    display_status: str = ""
+    restarts: int = 0
     cluster: str = ""
     node: str = ""
     requests: dict[str, int] = {}
@@ -116,6 +120,10 @@ class WorkloadAnswer(msgspec.Struct, frozen=True, kw_only=True):
         clusters: The number of pods with each status, for each cluster in which pods run or ran.
         groups: The reasons why pods do not run.
         unexplained: The number of pods that do not run for reasons beyond those in `groups`.
+        display_statuses: Like `statuses`, but with kubectl's words, such as `CrashLoopBackOff`.
+        display_clusters: Like `clusters`, but with kubectl's words.
+        restarts: How often the containers of all pods have restarted.
+        last_run: If all pods are deleted, sentences about the last run, which the answer describes.
     """
 
     namespace: str
@@ -126,6 +134,10 @@ class WorkloadAnswer(msgspec.Struct, frozen=True, kw_only=True):
     clusters: dict[str, dict[str, int]]
     groups: tuple[PodGroupAnswer, ...]
     unexplained: int
+    display_statuses: dict[str, int] = {}
+    display_clusters: dict[str, dict[str, int]] = {}
+    restarts: int = 0
+    last_run: tuple[str, ...] = ()
 
 
 class WhyAnswer(msgspec.Struct, frozen=True, kw_only=True):

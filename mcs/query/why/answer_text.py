@@ -97,8 +97,13 @@ def format_count(count: int, noun: str) -> str:
 
 def _format_pod(pod: PodAnswer, time: str, *, wide: bool) -> list[RenderableType]:
     subject = build_text("Pod ", style_pod_name(pod.namespace, pod.name))
-    status = _style_status(pod.status)
-    if pod.status in _VERBS:
+    status = build_text(_style_status(pod.status))
+    if pod.display_status not in {"", pod.status}:
+        status = build_text(status, " (", _style_status(pod.display_status), ")")
+    if pod.status == PodStatus.RUNNING and pod.display_status not in {"", pod.status}:
+        place = format_place(pod.cluster, pod.node)
+        lines = [format_line(subject, " has the status ", bad(pod.display_status), f" {place}.")]
+    elif pod.status in _VERBS:
         place = format_place(pod.cluster, pod.node)
         lines = [format_line(subject, _VERBS[pod.status], status, f" {place}.")]
     elif pod.status == DELETED:
@@ -144,17 +149,23 @@ def _format_clusters(clusters: Sequence[ClusterAnswer], *, wide: bool) -> list[R
 
 
 def _format_workload(workload: WorkloadAnswer, time: str, *, wide: bool) -> list[RenderableType]:
-    count = f" in namespace {workload.namespace} has {format_count(workload.pods, 'pod')}: "
-    parts: list[RenderableType] = [
-        format_line(verb(workload.workload), count, _format_statuses(workload.statuses), ".")
-    ]
-    places = list(workload.clusters.items())
+    pods = format_count(workload.pods, "pod")
+    count = (
+        f"has no elected pods now. Its last run had {pods}" if workload.last_run else f"has {pods}"
+    )
+    restarts = f", with {format_count(workload.restarts, 'restart')}" if workload.restarts else ""
+    # An older query server sends only the coarse statuses.
+    totals = _format_statuses(workload.display_statuses or workload.statuses)
+    subject = build_text(verb(workload.workload), f" in namespace {workload.namespace}")
+    parts: list[RenderableType] = [format_line(subject, f" {count}: ", totals, restarts, ".")]
+    places = list((workload.display_clusters or workload.clusters).items())
     shown = places if wide else places[:MAX_CLUSTERS]
     for name, statuses in shown:
         parts.append(format_line("  in ", cluster(name), ": ", _format_statuses(statuses)))
     if len(places) > len(shown):
         more = format_count(len(places) - len(shown), "more cluster")
         parts.append(format_line(quiet(f"  ... and {more}. Use -o wide to list all.")))
+    parts += map(format_line, workload.last_run)
     for number, group in enumerate(workload.groups):
         pod = group.example
         lines = [format_line(verb(pod.summary)), *_format_details(pod, time)]
@@ -162,11 +173,14 @@ def _format_workload(workload: WorkloadAnswer, time: str, *, wide: bool) -> list
             lines += _format_clusters(pod.clusters, wide=wide)
         example = f", such as {pod.name}:" if group.pods > 1 else f", {pod.name}:"
         noun = " pods" if group.pods > 1 else " pod"
-        heading = format_line(f"{group.pods} ", _style_status(pod.status), noun, example)
+        heading = format_line(
+            f"{group.pods} ", _style_status(pod.display_status or pod.status), noun, example
+        )
         parts += [Text(), heading, Padding(Group(*lines), _INDENT, expand=False)]
     if workload.unexplained:
         others = format_count(workload.unexplained, "other pod")
-        hint = f"Not explained here: {others}. Use `mcs get pods` to list the reason of each pod."
+        command = "mcs history" if workload.last_run else "mcs get pods"
+        hint = f"Not explained here: {others}. Use `{command}` to list the reason of each pod."
         parts += [Text(), format_line(quiet(hint))]
     if len(workload.sources) > 1:
         sources = join_first(

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import difflib
 from collections.abc import Callable, Collection, Sequence
+from shlex import quote
 from typing import Final
 
 from mcs.events.forecasts import Forecast
 from mcs.lifecycle.reason_text import describe_switched_off
+from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
 from mcs.planning.forecast import forecast, forecast_if_federation_is_small
+from mcs.projections.objects import NAMESPACE
 from mcs.projections.run_history import parse_timestamp
 from mcs.projections.state import State
 from mcs.query.errors import NotInLog
@@ -66,7 +69,7 @@ def answer_in_namespace(
         if reference.kind:
             problem = describe_missing_workload(state, reference, source, visible, since_s)
         else:
-            problem = _describe_missing_pod(reference, visible)
+            problem = _describe_missing_pod(state, reference, source, visible)
         raise NotInLog(problem + format_switched_off_note(state, source))
 
     def explain(uids: Sequence[str]) -> list[PodAnswer]:
@@ -137,10 +140,9 @@ def describe_missing_workload(
     workloads = {row.workload.rpartition("/")[2]: row.workload for row in visible if row.workload}
     similar = difflib.get_close_matches(reference.name, workloads, n=_MAX_SUGGESTIONS)
     names = ", ".join(_format_as_argument(workloads[name]) for name in similar)
-    return (
-        f"{problem}: it may be suspended, it may have finished, or its pod template may lack the "
-        "elect annotation. Check it with `kubectl describe`, or look at an earlier time with --at"
-    ) + (f". Similar workloads: {names}" if similar else "")
+    return (f"{problem}: {_explain_no_election(state, reference.namespace, source)}") + (
+        f". Similar workloads: {names}" if similar else ""
+    )
 
 
 def suggest_workload(name: str, visible: Sequence[PodRow]) -> str:
@@ -162,16 +164,42 @@ def format_switched_off_note(state: State, source: str) -> str:
     return note if names else ""
 
 
-def _describe_missing_pod(reference: PodOrWorkload, visible: Sequence[PodRow]) -> str:
+def _explain_no_election(state: State, namespace: str, source: str) -> str:
+    """Say why mcs may never have seen a pod in a namespace."""
+    members = state.membership.members.values()
+    sources = [
+        m for m in members if "source" in m.roles and source in {"", m.name} and not m.removed
+    ]
+    # Only targets report their namespaces.
+    if sources and all(
+        "target" in each.roles
+        and each.is_capacity_known
+        and state.objects.get(each.name, NAMESPACE, namespace, namespace) is None
+        for each in sources
+    ):
+        return (
+            f"the namespace is not enabled in {source or 'any source cluster'}. Check its name, or "
+            f"run `kubectl label namespace {quote(namespace)} {NAMESPACE_LABEL}="
+            f"{NAMESPACE_ENABLED}` and create the pods again"
+        )
+    return (
+        f"check the namespace, and that the pod or the pod template has the annotation "
+        f'{Keys().elect_annotation}: "". If no pods exist, the workload may be suspended or '
+        "its pods rejected, which `kubectl describe` shows"
+    )
+
+
+def _describe_missing_pod(
+    state: State, reference: PodOrWorkload, source: str, visible: Sequence[PodRow]
+) -> str:
     problem = f"there is no elected pod {reference.key}"
     if workload := suggest_workload(reference.name, visible):
         return problem + workload
     names = {row.name for row in visible}
     similar = ", ".join(difflib.get_close_matches(reference.name, names, n=_MAX_SUGGESTIONS))
-    return (
-        f"{problem}: check the namespace, and that the pod has the elect annotation. For a deleted "
-        "pod, look at an earlier time with --at"
-    ) + (f". Similar pod names: {similar}" if similar else "")
+    return (f"{problem}: {_explain_no_election(state, reference.namespace, source)}") + (
+        f". Similar pod names: {similar}" if similar else ""
+    )
 
 
 def _format_as_argument(workload: str) -> str:

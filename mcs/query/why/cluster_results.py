@@ -9,6 +9,7 @@ from mcs.decisions.capacity.node_fit import fits_empty_node
 from mcs.events.decisions import Excluded, Exclusion, Fits, Insufficient, Verdict
 from mcs.lifecycle.local_wait import is_lasting_exclusion
 from mcs.planning.ask.empty_federation import assume_healthy
+from mcs.planning.ask.mistakes import TIED_ELSEWHERE
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.query.why.answer import ClusterAnswer, ClusterResult
@@ -18,14 +19,6 @@ from mcs.text.oversized_requests import correct_older_verdicts
 from mcs.text.styled_text import to_plain_text
 
 _CORDONS: Final = frozenset({Exclusion.CLUSTER_CORDONED, Exclusion.VIRTUAL_NODE_CORDONED})
-_ELSEWHERE: Final = frozenset(
-    {
-        Exclusion.PINNED_ELSEWHERE,
-        Exclusion.GROUP_ELSEWHERE,
-        Exclusion.VOLUME_ELSEWHERE,
-        Exclusion.VOLUME_PENDING,
-    }
-)
 _RANKS: Final = {result: rank for rank, result in enumerate(ClusterResult)}
 
 
@@ -50,7 +43,7 @@ class ClassifiedVerdict(NamedTuple):
     @property
     def is_pod_tied_elsewhere(self) -> bool:
         """Whether the pod must run in another cluster, because of its pin, group or claims."""
-        return isinstance(self.row.verdict, Excluded) and self.row.verdict.reason in _ELSEWHERE
+        return isinstance(self.row.verdict, Excluded) and self.row.verdict.reason in TIED_ELSEWHERE
 
     def to_answer(self) -> ClusterAnswer:
         """Convert the verdict to a row of the cluster table that `mcs why` prints."""

@@ -21,31 +21,35 @@ from mcs.events.decisions import (
 )
 from mcs.kubernetes.volumes.sizes import format_size
 from mcs.planning.ask.empty_federation import EmptyFederation, PermanentObstacles, assume_healthy
+from mcs.planning.ask.mistakes import (
+    RELAX_TOPOLOGY,
+    describe_refusal,
+    find_mistake,
+    list_possible_nodes,
+)
 from mcs.projections.nodes import NodeState
-from mcs.projections.prospective_nodes import build_prospective_node
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.projections.tenancy import get_source_rule
 from mcs.projections.volumes import list_following_claims
-from mcs.quantities import PODS
 from mcs.query.status.stuck_pods import get_unreachable_reason
 from mcs.query.why.answer import ClusterAnswer, ClusterResult, Obstacle
 from mcs.query.why.cluster_results import ClassifiedVerdict, classify_clusters, sort_clusters
+from mcs.query.why.containers import advise_on_failure
 from mcs.query.why.groups import GroupDiagnosis
 from mcs.query.why.shortage import (
     describe_shortage,
-    get_resource_sort_key,
     is_passed_by_smaller_pods,
     suggest_smaller_request,
 )
-from mcs.text.amounts import format_amount, format_duration
+from mcs.text.amounts import format_duration
 from mcs.text.cluster_verdicts import ClusterVerdict
 from mcs.text.styled_text import to_plain_text
 
 RUN_CHECK: Final = "Ask an administrator to run `mcs check`."
 _DECLARE_POOL: Final = (
-    "If an autoscaler could add the nodes, ask an administrator to declare its node pool, as in "
-    "`mcs install CONTEXT --pool NAME=96cpu,1Ti,max=8`."
+    "If an autoscaler could add the nodes, ask an administrator to declare its node pool in the "
+    "value agent.nodePools of `mcs install`."
 )
 _UNCORDON: Final = "Ask an administrator when the cluster or its nodes will be uncordoned."
 _REPAIR_NODES: Final = "Ask an administrator to repair or uncordon the nodes."
@@ -53,7 +57,7 @@ _ADVICE: Final = {
     Exclusion.TAINT: "Add a toleration for the taint.",
     Exclusion.NODE_SELECTOR: "Correct the pod's nodeSelector.",
     Exclusion.NODE_AFFINITY: "Correct the pod's node affinity.",
-    Exclusion.POD_TOPOLOGY: "Relax the pod's topology spread, pod affinity or anti-affinity.",
+    Exclusion.POD_TOPOLOGY: RELAX_TOPOLOGY,
     Exclusion.CLUSTER_LOST: RUN_CHECK,
     Exclusion.AGENT_STOPPED: RUN_CHECK,
     Exclusion.CAPACITY_UNKNOWN: RUN_CHECK,
@@ -191,12 +195,11 @@ class PendingPodDiagnosis:
                 "the clusters were empty.",
                 ("Use fewer or smaller pods, or ask an administrator to add nodes.", _DECLARE_POOL),
             )
+        rows = [self._permanent.verdicts.get(each.name, each.row) for each in self._clusters]
+        if mistake := find_mistake(self._state, self._proxy, rows):
+            return Obstacle(*mistake)
         allowed = [each for each in self._clusters if not each.is_pod_tied_elsewhere]
         large_enough = [each for each in allowed if self._list_large_nodes(each)]
-        nodes = [node for each in allowed for node in self._list_nodes(each.name)]
-        if nodes and not large_enough:
-            required = self._proxy.pinned_to or self._find_volume_cluster()
-            return _explain_oversized_request(self._proxy, nodes, required)
         cluster = (large_enough or allowed or self._clusters)[0]
         permanent = self._permanent.verdicts.get(cluster.name, cluster.row)
         exclusions = (
@@ -206,11 +209,7 @@ class PendingPodDiagnosis:
         cause = permanent.verdict
         if not isinstance(cause, Excluded):
             cause = next(filter(None, exclusions), cause)
-        text = to_plain_text(permanent.words)
-        return Obstacle(
-            f"No cluster accepts it, even with free capacity. In {cluster.name}: {text}.",
-            _get_advice(cause),
-        )
+        return Obstacle(describe_refusal(permanent), _get_advice(cause))
 
     def _explain_temporary_obstacle(self) -> Obstacle:
         possible = [each for each in self._clusters if each.name not in self._permanent.verdicts]
@@ -239,7 +238,7 @@ class PendingPodDiagnosis:
             case _:
                 return Obstacle(
                     f"No cluster can run it at the moment. In {best.name}: {best.text}.",
-                    _get_advice(best.row.verdict),
+                    tuple(advise_on_failure(best.text, best.name)) or _get_advice(best.row.verdict),
                     self._describe_scale_up_delay(),
                     ends_by_waiting=best.result is ClusterResult.FULL,
                 )
@@ -271,8 +270,8 @@ class PendingPodDiagnosis:
             details.append("Newer, smaller pods keep taking the capacity that becomes free.")
             if not state.policy.reserve_after_s:
                 advice.append(
-                    "Ask an administrator to turn on node reservations (--reserve-after), so that "
-                    "smaller pods cannot starve this pod."
+                    "Ask an administrator to turn on node reservations "
+                    "(scheduler.policy.reserveAfter), so that smaller pods cannot starve this pod."
                 )
         return Obstacle(summary, tuple(filter(None, advice)), tuple(details), ends_by_waiting=True)
 
@@ -282,20 +281,10 @@ class PendingPodDiagnosis:
         age = format_duration(self._state.policy.grow_after_s)
         return (f"A cluster may scale up for the pod only when the pod is {age} old.",)
 
-    def _list_nodes(self, cluster: str) -> list[NodeState]:
-        """Return the nodes that a cluster has, and one node of each pool that it can scale up."""
-        inventory = self._state.inventory
-        new_nodes = (
-            build_prospective_node(cluster, pool.seen, name)
-            for (owner, name), pool in inventory.prospects.pools.items()
-            if owner == cluster
-        )
-        return [*inventory.nodes.get(cluster, {}).values(), *new_nodes]
-
     def _list_large_nodes(self, cluster: ClassifiedVerdict) -> list[NodeState]:
         """Return the nodes that are large enough for the pod, ignoring taints and selectors."""
         requests = cluster.row.adapted.requests
-        nodes = self._list_nodes(cluster.name)
+        nodes = list_possible_nodes(self._state, cluster.name)
         return [node for node in nodes if count_replicas(requests, node, {})[0]]
 
 
@@ -320,31 +309,3 @@ def _get_advice(verdict: Verdict) -> tuple[str, ...]:
         )
     advice = _ADVICE.get(verdict.reason) if isinstance(verdict, Excluded) else None
     return (advice,) if advice else ()
-
-
-def _explain_oversized_request(proxy: Proxy, nodes: Sequence[NodeState], cluster: str) -> Obstacle:
-    """Explain that no node is large enough for a pod, which may be restricted to `cluster`."""
-    never = "It can never start as requested"
-    place = f"in {cluster}" if cluster else "in any cluster"
-    largest = {
-        name: max(node.allocatable.get(name, 0) for node in nodes)
-        for name in proxy.requests.keys() - {PODS}
-    }
-    exceeded = [name for name in largest if proxy.requests[name] > largest[name]]
-    if not exceeded:
-        return Obstacle(
-            f"{never}: no node {place} is large enough for all its requests together.",
-            ("Lower the pod's requests, or ask an administrator to add larger nodes.",),
-        )
-    resource = min(exceeded, key=lambda name: (largest[name] > 0, get_resource_sort_key(name)))
-    need = f"{never}: it needs {format_amount(resource, proxy.requests[resource])} {resource}"
-    if not largest[resource]:
-        return Obstacle(
-            f"{need}, and no node {place} has any.",
-            (f"Check the name {resource}, or ask an administrator to add such nodes.",),
-        )
-    size = format_amount(resource, largest[resource])
-    return Obstacle(
-        f"{need} on one node, and the largest node {place} has {size}.",
-        (f"Request less {resource} for each pod, or ask an administrator to add larger nodes.",),
-    )

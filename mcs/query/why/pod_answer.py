@@ -11,6 +11,7 @@ from mcs.events.decisions import PodPlaced, ProxyEvicted, TerminationCause
 from mcs.events.forecasts import Forecast
 from mcs.events.observations import DelegateObserved, ProxyObserved
 from mcs.kubernetes.pods.source_features import describe_required_features
+from mcs.kubernetes.status.pod_health import compute_pod_health
 from mcs.lifecycle.reason_text import NO_FORECAST, format_forecast
 from mcs.lifecycle.user_messages import (
     format_delegate_blocker,
@@ -23,6 +24,7 @@ from mcs.query.listings.pods import PodRow, PodStatus, build_pod_rows
 from mcs.query.status.stuck_pods import get_unreachable_reason
 from mcs.query.why.answer import DELETED, ClusterResult, Obstacle, PodAnswer
 from mcs.query.why.claims import ClaimDiagnosis
+from mcs.query.why.containers import advise_on_failure, describe_failures, suggest_logs
 from mcs.query.why.groups import GroupDiagnosis
 from mcs.query.why.obstacles import RUN_CHECK, PendingPodDiagnosis
 from mcs.query.why.pod_state import describe_inferred_group, describe_pod_state
@@ -66,6 +68,8 @@ def answer_for_pod(
         uid=row.uid,
         workload=row.workload,
         status=row.status.value,
+        display_status=get_status_word(row),
+        restarts=row.restarts,
         cluster=row.cluster,
         node=row.node,
         requests=dict(row.requests),
@@ -74,11 +78,7 @@ def answer_for_pod(
         claims=tuple(claims.rows.values()),
     )
     if not proxy.is_awaiting_placement:
-        own = Obstacle(
-            _summarize(state, proxy, row),
-            _list_advice(state, proxy, row),
-            _list_details(state, proxy, row),
-        )
+        own = _explain_placed_pod(state, proxy, row)
         if row.status not in {PodStatus.SUCCEEDED, PodStatus.FAILED}:
             own = GroupDiagnosis(state, proxy).add_next_step(own)
             own = own._replace(details=(*own.details, *claims.list_sentences()))
@@ -108,6 +108,27 @@ def answer_for_pod(
     )
 
 
+def get_status_word(row: PodRow) -> str:
+    """Return kubectl's STATUS for a pod, or a clearer word if that status would hide a problem."""
+    if row.status is PodStatus.SUCCEEDED:
+        return row.status.value
+    is_hidden = row.is_unhealthy and row.display_status == PodStatus.RUNNING
+    return "NotReady" if is_hidden else row.display_status
+
+
+def _explain_placed_pod(state: State, proxy: Proxy, row: PodRow) -> Obstacle:
+    advice, details = _list_advice(state, proxy, row), _list_details(state, proxy, row)
+    placement = state.ledger.get_latest_placement(proxy.uid)
+    if placement is not None and placement.seen is not None:
+        health = compute_pod_health(placement.seen)
+        details = (*describe_failures(health), *details)
+        if row.status is not PodStatus.SUCCEEDED:
+            reasons = f"{health.status} {health.last_failure} {placement.problem}"
+            logs = suggest_logs(health, row.namespace, row.name)
+            advice = (*advise_on_failure(reasons, placement.target), *logs, *advice)
+    return Obstacle(_summarize(state, proxy, row), advice, details)
+
+
 def answer_for_deleted_pod(uid: str, pod: ProxyName, lines: Sequence[LogLine]) -> PodAnswer:
     """Build the answer about a pod that no longer exists from the pod's events, oldest first."""
     answer = PodAnswer(
@@ -121,9 +142,24 @@ def answer_for_deleted_pod(uid: str, pod: ProxyName, lines: Sequence[LogLine]) -
     target, is_guest = "", False
     for event in (line.event for line in lines if line.uid == uid):
         if isinstance(event, DelegateObserved):
-            is_guest = event.is_guest
+            is_guest, health = event.is_guest, compute_pod_health(event)
+            # Deleting a pod kills its containers, which is not a failure of the pod.
+            if not event.deleting:
+                problem = [f"The cluster {target} reported: {event.problem}"] * bool(event.problem)
+                reasons = f"{health.status} {health.last_failure} {event.problem}"
+                answer = msgspec.structs.replace(
+                    answer,
+                    restarts=health.restarts,
+                    details=(*describe_failures(health), *problem),
+                    advice=tuple(advise_on_failure(reasons, target)),
+                )
         if isinstance(event, ProxyObserved):
-            answer = msgspec.structs.replace(answer, requests=event.requests, created=event.created)
+            answer = msgspec.structs.replace(
+                answer,
+                requests=event.requests or answer.requests,
+                created=event.created,
+                workload=event.workload or answer.workload,
+            )
         elif isinstance(event, PodPlaced):
             target = event.target
         elif isinstance(event, DelegateObserved) and event.started and target:
@@ -162,6 +198,9 @@ def _describe_wait(state: State, proxy: Proxy) -> list[str]:
 def _summarize(state: State, proxy: Proxy, row: PodRow) -> str:
     """Describe a pod that is not in the scheduling queue."""
     match row.status:
+        case PodStatus.RUNNING if row.is_unhealthy:
+            place = format_place(row.cluster, row.node)
+            return f"It has started {place}, but is not ready ({get_status_word(row)})."
         case PodStatus.RUNNING:
             return f"It runs {format_place(row.cluster, row.node)}."
         case PodStatus.SUCCEEDED | PodStatus.FAILED:
@@ -218,7 +257,11 @@ def _list_advice(state: State, proxy: Proxy, row: PodRow) -> tuple[str, ...]:
             return RUN_CHECK, format_release_advice(placement)
         if not placement.phase.ended and (placement.blocker or get_unreachable_reason(target)):
             return (RUN_CHECK,)
-    if row.status is PodStatus.FAILED or (placement is not None and placement.is_delegate_stuck):
+    if (
+        row.status is PodStatus.FAILED
+        or row.is_unhealthy
+        or (placement is not None and placement.is_delegate_stuck)
+    ):
         command = f"kubectl describe pod {shlex.quote(proxy.name)} -n {namespace}"
         return (f"Read the pod's status and Events: `{command}`.",)
     return ()

@@ -10,6 +10,8 @@ from mcs.decisions.queue.selection import create_queue
 from mcs.projections.state import State
 from mcs.query.listings.pods import PodRow, PodStatus
 from mcs.query.why.answer import PodAnswer, PodGroupAnswer, WorkloadAnswer
+from mcs.query.why.containers import advise_on_failure
+from mcs.query.why.pod_answer import get_status_word
 
 MAX_EXPLAINED_PODS: Final = 5
 """The limit on example pods, because explaining a Pending pod simulates a scheduling cycle."""
@@ -37,11 +39,13 @@ def answer_for_workload(
     uids = [
         min(group, key=lambda uid: get_rank(proxies[uid].queue_sort_key)) for group in explained
     ]
-    counts = Counter[str]()
-    examples: dict[str, PodAnswer] = {}
+    counts = Counter[object]()
+    examples: dict[object, PodAnswer] = {}
     for group, answer in zip(explained, explain(uids), strict=True):
-        examples.setdefault(answer.summary, answer)
-        counts[answer.summary] += len(group)
+        # The summaries of pods that failed on the same node are equal, whatever the cause.
+        key = answer.uid if answer.node else answer.summary
+        examples.setdefault(key, answer)
+        counts[key] += len(group)
     by_cluster = defaultdict[str, list[PodRow]](list)
     for row in rows:
         if row.cluster:
@@ -55,16 +59,23 @@ def answer_for_workload(
         statuses=_count_statuses(rows),
         clusters={each: _count_statuses(by_cluster[each]) for each in clusters},
         groups=tuple(
-            PodGroupAnswer(pods=counts[summary], example=answer)
-            for summary, answer in examples.items()
+            PodGroupAnswer(pods=counts[key], example=answer) for key, answer in examples.items()
         ),
         unexplained=sum(map(len, groups[MAX_EXPLAINED_PODS:])),
+        display_statuses=_count_words(rows),
+        display_clusters={each: _count_words(by_cluster[each]) for each in clusters},
+        restarts=sum(row.restarts for row in rows),
     )
 
 
 def _count_statuses(rows: Iterable[PodRow]) -> dict[str, int]:
     counts = Counter(row.status for row in rows)
     return {status.value: counts[status] for status in PodStatus if status in counts}
+
+
+def _count_words(rows: Iterable[PodRow]) -> dict[str, int]:
+    order = list(PodStatus)
+    return dict(Counter(map(get_status_word, sorted(rows, key=lambda r: order.index(r.status)))))
 
 
 def _group_by_reason(state: State, rows: Sequence[PodRow]) -> list[list[str]]:
@@ -77,10 +88,14 @@ def _group_by_reason(state: State, rows: Sequence[PodRow]) -> list[list[str]]:
             pods = state.backlog.queue.get_equivalence_class(row.uid)
             groups[row.status, row.reason, pods.key.shape if pods else b""].append(row.uid)
         elif row.status is PodStatus.FAILED:
-            groups[row.status, "", b""].append(row.uid)
+            groups[row.status, row.display_status, b""].append(row.uid)
         elif (live := state.ledger.get_live_placement(row.uid)) and live.is_due_for_eviction:
             # A denied eviction can stall a move while all pods of the workload are running.
             groups[row.status, "eviction", b""].append(row.uid)
+        elif row.is_unhealthy or (row.status is PodStatus.RUNNING and row.restarts):
+            groups[row.status, get_status_word(row), b""].append(row.uid)
+        elif not row.reason and advise_on_failure(row.display_status, row.cluster):
+            groups[row.status, row.display_status, b""].append(row.uid)
         elif row.reason and row.status is not PodStatus.SUCCEEDED:
             # Remove the names of the pod and of its delegate from the error message, so that pods
             # with the same error end up in the same group.

@@ -105,9 +105,9 @@ def test_a_pod_that_wants_the_targets_identity_needs_its_account_there():
 def test_the_pods_of_a_labeled_namespace_go_only_to_the_named_targets():
     world = federation(consent("default", services=("c3",), identity=("c3",)))
 
-    assert format_verdict(decide(world).reasons["c2"]) == (
+    assert format_verdict(decide(world).reasons["c2"], "c2", "c1") == (
         "target not allowed (kubectl label namespace default to.multicluster-scheduler/c2=all): "
-        "run this command in the pod's own cluster"
+        "run this command in c1"
     )
 
     world.capacity("c1", ObjectGone(kind="Consent", name="default"))

@@ -295,3 +295,53 @@ def test_reading_a_long_trace_reports_its_progress(files):
     load(files(pods="\n".join((HEAD, *lines))), progress=lambda *report: reports.append(report))
 
     assert reports == [(1000, 1006)]
+
+
+def add_column(text, values, name="cluster"):
+    cells = [name, *values.split(",")]
+    return "".join(f"{line},{cell}\n" for line, cell in zip(text.splitlines(), cells, strict=True))
+
+
+def count_nodes(workload):
+    return {cluster.name: len(cluster.nodes) for cluster in workload.clusters}
+
+
+@pytest.mark.parametrize("clusters", [None, 2])
+def test_the_cluster_column_assigns_nodes_and_pods(files, clusters):
+    nodes = add_column(NODES, "a,Prod EU,prod eu, Prod EU ", "Cluster Name")
+    workload = load(files(nodes, add_column(PODS, "A,a,prod eu,")), clusters=clusters)
+
+    assert count_nodes(workload) == {"a": 1, "prod-eu": 3}
+    assert [pod.source for pod in workload.pods] == ["a", "a", "prod-eu"]
+
+
+@pytest.mark.parametrize(
+    ("nodes", "pods", "clusters", "counts", "note"),
+    [
+        ("a,b,b,b", ",,,", None, {"a": 1, "b": 3}, "The pods name no cluster"),
+        (",,,", "a,a,b,b", None, {"a": 2, "b": 2}, "The nodes name no cluster"),
+        ("a,b,b,", "x,x,x,x", 1, {"cluster1": 4}, "is ignored because of --clusters 1"),
+    ],
+)
+def test_a_note_says_which_clusters_are_made_up(files, nodes, pods, clusters, counts, note):
+    workload = load(files(add_column(NODES, nodes), add_column(PODS, pods)), clusters=clusters)
+
+    assert count_nodes(workload) == counts
+    assert note in workload.notes[0]
+
+
+@pytest.mark.parametrize(
+    ("nodes", "pods", "problem"),
+    [
+        ("a,,b,b", "a,a,a,a", "nodes.csv line 3: the row has no cluster"),
+        ("a,b,b,b", "a,a,,a", "pods.csv line 4: the row has no cluster"),
+        ("a,b,b,b", "a,c,a,a", "pods.csv line 3: no node is in cluster c: .* one of a, b"),
+        ("a-1,a_1,b,b", "b,b,b,b", "line 3: cluster 'a_1' differs only slightly"),
+        ("a,b,b,b", "a,b,a,a", "group g has pod-0 in cluster a and pod-1 in cluster b"),
+    ],
+)
+def test_an_inconsistent_cluster_column_is_rejected(files, nodes, pods, problem):
+    paths = files(add_column(NODES, nodes), add_column(add_column(PODS, pods), "g,g,,", "group"))
+
+    with pytest.raises(BadSettings, match=problem):
+        load(paths, clusters=None)

@@ -13,7 +13,7 @@ from mcs.text.pod_names import ProxyName
         ("ml", "train-1", "", "; similar pod names: ml/train-0"),
         ("ci", "train-0", "", "use -n ml"),
         ("ml", "train-0", "c2", "from cluster c2, but a pod of that name was created in c1"),
-        ("web", "xyz", "", ": check the name, or list the pods with `mcs get pods`"),
+        ("web", "xyz", "", ": check the name and the elect annotation, or run `mcs get pods`"),
     ],
 )
 def test_the_message_says_how_the_name_differs_from_a_known_pod(namespace, name, source, ending):

@@ -9,6 +9,7 @@ import pytest
 
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import BadName, BadSettings, NoSuchMoment, Unavailable
+from mcs.events.observations import ProxyGone
 from mcs.query.errors import NotInLog
 from mcs.query.listings.pods import PodFilter
 from mcs.query.pods.references import PodOrWorkload
@@ -46,10 +47,13 @@ class Installation:
     """The event log and the broker for a query server under test.
 
     The log has the pod `first`, and the pod `second`, which was created ten minutes later.
+    The pod `gone` was deleted before both.
     """
 
     def __init__(self):
         self.world = create_world()
+        add_pod(self.world, "c1", "default", "gone", workload="Job/night")
+        self.world.proxies("c1", ProxyGone(uid="uid-gone", namespace="default", name="gone"))
         for name in "first", "second":
             self.world.tick(600)
             add_pod(self.world, "c1", "default", name)
@@ -187,3 +191,19 @@ async def test_an_agent_explains_that_no_query_server_is_installed():
 
     with pytest.raises(Unavailable, match=r"older than the agent's.* mcs-query-server"):
         decode_answer(response, dict)
+
+
+@pytest.mark.parametrize(("kind", "name"), [("job", "night"), ("", "gone")])
+async def test_deleted_pods_are_explained_only_to_their_own_tenant(kind, name):
+    reference = PodOrWorkload(namespace="default", name=name, kind=kind)
+    async with run_server() as site:
+        answer = await site.connect().why(reference)
+
+        assert (answer.pod or answer.workload.groups[0].example).name == "gone"
+        for stranger in (
+            site.connect("c2"),
+            site.connect(namespace="other"),
+            site.connect(namespace_created_ns=site.world.now_ns),
+        ):
+            with pytest.raises(NotInLog):
+                await stranger.why(reference)

@@ -133,7 +133,7 @@ def test_a_gang_that_is_too_large_names_the_command_that_declares_a_node_pool():
     deferred = [each for each in world.settle() if isinstance(each, PodDeferred)]
 
     assert format_deferral(deferred[-1], "b3").startswith("for advice, run `mcs why b3 -n default`")
-    assert "mcs install CONTEXT --pool" in explain(world)
+    assert "agent.nodePools of `mcs install`" in explain(world)
 
 
 @pytest.mark.parametrize(

@@ -128,9 +128,8 @@ def test_a_taint_on_the_gpu_nodes_is_reported_instead_of_a_lack_of_gpus_elsewher
 
     answer = ask(world)
 
-    assert answer.summary.startswith("No cluster accepts it, even with free capacity. In c2: ")
-    assert answer.summary.endswith("untolerated taint (dedicated).")
-    assert answer.advice == ("Add a toleration for the taint.",)
+    assert answer.summary.endswith("does not tolerate, such as dedicated:NoSchedule in c2.")
+    assert "[{key: dedicated, operator: Exists, effect: NoSchedule}]" in answer.advice[0]
     assert list_results(answer) == [("c2", "Excluded"), ("c1", "TooSmall")]
 
 
@@ -141,14 +140,14 @@ def test_the_summary_for_a_pinned_pod_describes_only_the_cluster_it_is_pinned_to
 
     assert ask(world).summary.endswith("the largest node in b has 4.")
     assert "Remove the clustername annotation" in ask(world).advice[-1]
-    assert "In c: no such target cluster" in ask(world, "typo").summary
+    assert "the cluster c, which is not a target" in ask(world, "typo").summary
 
 
 def test_a_node_selector_that_matches_no_node_is_reported():
     world = GpuWorld(c1=[8])
     world.create("p", gpus=1, constraints=Constraints(selector={"zone": "x"}))
 
-    assert ask(world).summary.endswith("unmatched node selector (zone).")
+    assert ask(world).summary.endswith("matches its nodeSelector (zone=x).")
 
 
 @pytest.mark.parametrize(
@@ -191,7 +190,7 @@ def test_starvation_of_a_large_pod_is_reported_only_if_the_smaller_pods_are_newe
 
     assert PASSED not in before.details
     assert PASSED in ask(world).details
-    assert "--reserve-after" in ask(world).advice[-1]
+    assert "scheduler.policy.reserveAfter" in ask(world).advice[-1]
 
 
 def test_a_reservation_is_the_reported_reason_only_if_the_pod_would_fit_without_it():
