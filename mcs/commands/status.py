@@ -24,9 +24,7 @@ if TYPE_CHECKING:
     epilog=format_help_epilog(
         ("mcs status", ""),
         ("mcs status -o wide", "every Pending pod, forecasts and the checkpoint"),
-        ("mcs status --at 10m", "the status ten minutes ago"),
         ("mcs status --since 1d", "what has changed since yesterday"),
-        ("mcs status --forecasts", "check how accurate the forecast start times were"),
         ("mcs status -o json | jq .waiting", ""),
         ("mcs status --demo-dir ./mcs-demo", "after `mcs demo`"),
     )
@@ -44,6 +42,7 @@ if TYPE_CHECKING:
 @option_with_env_var("--watch", "-w", is_flag=True, help="Keep the status up to date.")
 @option_with_env_var(
     "--at MOMENT",
+    hidden=True,
     envvar=None,
     help="Show the status at this point in time: a duration before now (90s, 10m), a date or time "
     "in UTC ('2026-12-25 18:41'), or the number of a decision (dec:45).",
@@ -51,11 +50,12 @@ if TYPE_CHECKING:
 @option_with_env_var(
     "--since TIME",
     envvar=None,
-    help="Show the changes from this time until now, or until --at: a duration before now (10m, "
+    help="Show the changes from this time until now: a duration before now (10m, "
     "2h30m, 1w), or a date or time in UTC (yesterday, '2026-12-25 18:41').",
 )
 @option_with_env_var(
     "--forecasts",
+    hidden=True,
     is_flag=True,
     help="Show how accurate past forecasts of start times were. This may take minutes.",
 )
@@ -66,7 +66,8 @@ def status(
     """Show the free capacity of each cluster, and why pods are Pending or stuck.
 
     The output fits on one screen, and -o wide shows all details. To list pods or nodes, use
-    `mcs get`. The command computes the state from the event log and does not contact any cluster.
+    `mcs get`. To see a past status, use `mcs replay`. The command computes the state from the event
+    log and does not contact any cluster.
     """
     from mcs.commands.cli_support.queries import validate_point_in_time_options
     from mcs.commands.cli_support.status_output import print_status, watch_status

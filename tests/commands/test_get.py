@@ -72,7 +72,15 @@ def parse_table(text):
 def test_get_pod_shows_the_cluster_and_the_node_of_a_pod(get):
     (row,) = parse_table(get("pod spark-exec-2jbkw -n analytics", GPU_LOG)[1])
 
-    assert list(row.values()) == ["spark-exec-2jbkw", "Running", "gpu-a100", "gpu-a100-04", "4m51s"]
+    assert list(row.values()) == [
+        "spark-exec-2jbkw",
+        "-",
+        "Running",
+        "-",
+        "gpu-a100",
+        "gpu-a100-04",
+        "4m51s",
+    ]
 
 
 def test_get_pods_and_why_both_explain_why_a_job_is_pending(get, run):
@@ -104,7 +112,12 @@ def test_get_pods_lists_the_pods_that_ran_on_a_node_ten_minutes_ago(get):
     _, text, notes = get("pods --node gpu-a100-04 --at 10m", GPU_LOG)
 
     rows = parse_table(text)
-    assert {row["NAMESPACE"] for row in rows} == {"analytics", "ml-prod", "ml-research"}
+    assert {row["NAMESPACE"] for row in rows} == {
+        "analytics",
+        "kube-system",
+        "ml-prod",
+        "ml-research",
+    }
     assert {row["NODE"] for row in rows} == {"gpu-a100-04"}
     assert ("batch-infer-n2d69", "92s") in [(row["NAME"], row["AGE"]) for row in rows]
     assert "1 pod that mcs did not place, requesting 6.25 cpu" in notes

@@ -62,7 +62,7 @@ def watch(url, *arguments):
     return start_process(sys.executable, "-m", "mcs", *arguments, "--watch", "--nats", url)
 
 
-async def read_words(stream, count=2):
+async def read_words(stream, count=3):
     return (await stream.readline()).decode().split()[:count]
 
 
@@ -75,19 +75,19 @@ async def test_a_watch_prints_changed_rows_until_it_is_interrupted():
             server.url, "get", "pods", "-n", "default", "--state=pending,starting"
         ) as mcs:
             assert [await read_words(mcs.stdout) for _ in range(3)] == [
-                ["NAME", "STATUS"],
-                ["pod-u1", "Starting"],
-                ["pod-u2", "Pending"],
+                ["NAME", "READY", "STATUS"],
+                ["pod-u1", "-", "Starting"],
+                ["pod-u2", "-", "Pending"],
             ]
 
             # pod-u1 becomes Running and no longer matches `--state`, so the watch prints it one
             # last time. The unchanged pod-u2 is not printed again.
             world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
             await publish(world, server.url)
-            assert await read_words(mcs.stdout, 4) == ["pod-u1", "Running", "c1", "n1"]
+            assert await read_words(mcs.stdout, 6) == ["pod-u1", "-", "Running", "-", "c1", "n1"]
             world.proxies("c1", ProxyGone(uid="u2", namespace="default", name="pod-u2"))
             await publish(world, server.url)
-            assert await read_words(mcs.stdout) == ["pod-u2", "Deleted"]
+            assert await read_words(mcs.stdout) == ["pod-u2", "-", "Deleted"]
 
             mcs.send_signal(signal.SIGINT)
             output, errors = await mcs.communicate()

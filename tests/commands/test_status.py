@@ -106,6 +106,7 @@ def test_piped_status_output_names_every_pending_pod_without_wrapping(run, monke
         "used": 0,
         "free": 22,
         "pending": 352,
+        "idle_reserved": 0,
     }
     assert [each["row"]["free"].get(GPU) for each in status["clusters"][2:4]] == [10, 12]
 

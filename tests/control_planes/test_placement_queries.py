@@ -206,7 +206,7 @@ async def test_get_pods_why_and_ask_work_with_only_a_kubeconfig(federation):
     )
 
     assert [each.code for each in (pods, why, ask, forbidden)] == [0, 0, 10, 1]
-    assert re.search(r"^train +Running +c2 ", pods.output, re.MULTILINE)
+    assert re.search(r"^train +1/1 +Running +c2 ", pods.output, re.MULTILINE)
     assert "Pending" in why.output
     assert "c2" in ask.output
     assert "not allowed to list pods in namespace payroll" in forbidden.errors
@@ -253,7 +253,7 @@ async def test_the_installed_plugin_accepts_the_flags_of_kubectl(federation):
 
     assert sorted(names.output.split()) == ["pod/large", "pod/train"]
     assert yaml.safe_load(as_yaml.output)["cluster"] == "c2"
-    assert re.search(r"^salaries +Running +c2 ", wide.output, re.MULTILINE)
+    assert re.search(r"^salaries +1/1 +Running +c2 ", wide.output, re.MULTILINE)
     namespaces = {each["namespace"] for each in json.loads(everything.output)["items"]}
     assert namespaces == {"ml", "payroll"}
     assert (refused.code, refused.output) == (1, "")
@@ -273,9 +273,9 @@ async def test_a_pending_job_can_be_watched_and_can_be_queried_after_its_deletio
         pytest.fail((await watch.stderr.read()).decode())
 
     try:
-        await wait_for_row("train +Running")
+        await wait_for_row("train +1/1 +Running")
         await source.apply([build_job("tune", cluster="c2", cpu="2")])
-        await wait_for_row(r"tune-\w+ +Pending")
+        await wait_for_row(r"tune-\w+ +- +Pending")
         why = await run(federation, "why", "job/tune", "-o", "json")
         (answer,) = json.loads(why.output)
     finally:
@@ -289,7 +289,7 @@ async def test_a_pending_job_can_be_watched_and_can_be_queried_after_its_deletio
     )
 
     assert answer["answer"]["statuses"] == {"Pending": 1}
-    assert re.search(r"^tune-\w+ +Pending", pods_then.output, re.MULTILINE)
+    assert re.search(r"^tune-\w+ +- +Pending", pods_then.output, re.MULTILINE)
     assert "Pending" in why_then.output
     assert "cpu" in why_then.output.lower()
     assert not [word for word in HIDDEN_WORDS if word in why.output + why_then.output]

@@ -94,7 +94,10 @@ def complete_argument(context: click.Context, parameter: click.Parameter, typed:
 
 def complete_status(context: click.Context, _parameter: click.Parameter, typed: str) -> list[str]:
     """Return shell completions for the value of `--state`."""
-    statuses = get_status_type(_find_typed_kind(context))
+    from mcs.query.get.request import CONTAINER_STATUSES
+
+    kind = _find_typed_kind(context)
+    statuses = (*get_status_type(kind), *(CONTAINER_STATUSES if kind == "pod" else ()))
     return [str(each) for each in statuses if each.lower().startswith(typed.lower())]
 
 

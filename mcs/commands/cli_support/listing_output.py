@@ -15,15 +15,18 @@ from mcs.commands.cli_support.output_formats import DATA_FORMATS
 from mcs.query.errors import NotInLog
 from mcs.query.get.columns import (
     ListingColumn,
+    add_label_columns,
     build_claim_columns,
     build_cluster_columns,
     build_node_columns,
     build_pod_columns,
     describe_total,
+    find_accelerator_details,
     find_accelerators,
     format_cells,
 )
 from mcs.query.get.request import ListedRow, Listing, ListingRequest
+from mcs.query.get.sorting import sort_rows
 from mcs.query.listings.claims import ClaimRow
 from mcs.query.listings.nodes import NodeRow
 from mcs.query.listings.pods import PodRow
@@ -60,6 +63,7 @@ class ListingPrinter:
         # With `--watch`, these attributes remember the columns and their widths between updates, so
         # that later rows line up with earlier rows.
         self._accelerators: set[str] = set()
+        self._details: set[str] = set()
         self._with_namespace = not request.default_namespace
         self._with_source = False
         self._headings: list[str] = []
@@ -73,6 +77,10 @@ class ListingPrinter:
             NotInLog: A requested name does not exist. The other rows are printed first.
         """
         if self._output not in DATA_FORMATS:
+            # Scripts pipe the names into `kubectl delete`, and expect only elected pods.
+            if listing.other_pods and self._output != "name":
+                rows = [*listing.rows, *listing.other_pods]
+                listing = replace(listing, rows=sort_rows("pod", rows, self._request.sort_by))
             self._print_rows(listing.rows, listing.time_ns)
             self._print_notes(listing, with_total=self._has_headers and self._output != "name")
         elif len(self._request.names) == len(listing.rows) == 1:
@@ -102,7 +110,7 @@ class ListingPrinter:
             left = {key: row for key, row in self._printed.items() if key not in current}
             existing = {_get_key(row): row for row in listing.candidates} if left else {}
             changed = [
-                *(existing.get(key) or replace(row, status=_DELETED) for key, row in left.items()),
+                *(existing.get(key) or _mark_deleted(row) for key, row in left.items()),
                 *(row for key, row in current.items() if self._printed.get(key) != row),
             ]
             self._print_rows(changed, listing.time_ns)
@@ -124,7 +132,12 @@ class ListingPrinter:
         is_wide = self._output == "wide"
         if self._kind not in NAMESPACED_KINDS:
             build = build_node_columns if self._kind == "node" else build_cluster_columns
-            return build(self._accelerators, is_wide=is_wide)
+            self._details |= find_accelerator_details(rows)
+            return add_label_columns(
+                build(self._accelerators, self._details, is_wide=is_wide),
+                self._request.label_columns,
+                show_labels=self._request.show_labels,
+            )
         names = {
             (row.source, row.namespace, row.name)
             for row in rows
@@ -167,7 +180,7 @@ class ListingPrinter:
             where = f" in {namespace} namespace" if namespace else ""
             notes.insert(0, f"No resources found{where}.")
         if with_total and listing.total and listing.total.allocatable and len(listing.rows) > 1:
-            notes.append(describe_total(listing.total))
+            notes += describe_total(listing.total)
         if self._request.at and not listing.not_found:
             time = shorten_iso_time(format_iso_time(listing.time_ns))
             notes.append(f"This is the state at {time}.")
@@ -175,10 +188,19 @@ class ListingPrinter:
             print_note(_sanitize(note))
 
 
+def _mark_deleted(row: ListedRow) -> ListedRow:
+    if isinstance(row, PodRow):
+        row = replace(row, display_status=_DELETED, ready=0)
+    elif isinstance(row, NodeRow):
+        row = replace(row, cordoned=False)
+    return replace(row, status=_DELETED)
+
+
 def _print_list(listing: Listing, output: str) -> None:
     """Print a listing as one JSON or YAML object."""
     total = {} if listing.total is None else {"total": listing.total}
-    fields = {"time": format_iso_time(listing.time_ns), **total}
+    others = {"other_pods": listing.other_pods} if listing.other_pods else {}
+    fields = {"time": format_iso_time(listing.time_ns), **total, **others}
     if output == "json" or not listing.rows:
         echo_data({**fields, "items": listing.rows}, output)
         return

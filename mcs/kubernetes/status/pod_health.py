@@ -12,7 +12,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from mcs.events.observations import DelegateObserved
+from mcs.events.observations import DelegateObserved, Phase
+from mcs.kubernetes.kinds import CamelCaseStruct
 from mcs.kubernetes.status.delegate_status import (
     ContainerStatus,
     DelegateStatus,
@@ -42,6 +43,30 @@ class PodHealth(NamedTuple):
     last_restart: str = ""
     last_failure: str = ""
 
+    @property
+    def running_problem(self) -> str:
+        """For a pod in the phase Running, a word such as `CrashLoopBackOff` if it is unhealthy."""
+        if self.status == "Running":
+            return "NotReady" if self.ready < self.containers else ""
+        return "" if self.status in {"Terminating", _COMPLETED} else self.status
+
+
+class _ContainerOutline(CamelCaseStruct, frozen=True, kw_only=True):
+    ready: bool = False
+    restart_count: int = 0
+
+
+class _StatusOutline(CamelCaseStruct, frozen=True, kw_only=True):
+    """The few fields of a status that show whether the other fields need to be decoded."""
+
+    reason: str = ""
+    container_statuses: tuple[_ContainerOutline, ...] = ()
+    init_container_statuses: tuple[_ContainerOutline, ...] = ()
+
+
+_outlines: Final = msgspec.json.Decoder(_StatusOutline)
+_UNTROUBLED: Final = _ContainerOutline(ready=True)
+
 
 def compute_pod_health(seen: DelegateObserved, *, is_deleting: bool = False) -> PodHealth:
     """Return what kubectl shows for a delegate or a local pod.
@@ -50,7 +75,15 @@ def compute_pod_health(seen: DelegateObserved, *, is_deleting: bool = False) -> 
         seen: The last observation of the pod.
         is_deleting: Whether the pod's deletion was requested after that observation.
     """
+    is_deleting = is_deleting or seen.deleting
     try:
+        # Most pods of a long list simply run, so this case has a faster path.
+        if seen.phase is Phase.RUNNING and not is_deleting:
+            outline = _outlines.decode(seen.status)
+            count = outline.container_statuses.count(_UNTROUBLED)
+            is_simple = not (outline.reason or outline.init_container_statuses)
+            if is_simple and count == len(outline.container_statuses):
+                return PodHealth("Running", count, count)
         status = decode_delegate_status(seen.status)
     except msgspec.DecodeError:
         status = DelegateStatus()
@@ -65,7 +98,7 @@ def compute_pod_health(seen: DelegateObserved, *, is_deleting: bool = False) -> 
         counted = [*(each for each in counted if each.name in sidecars), *containers]
         ready += sum(map(_is_ready, containers))
         word = _summarize_containers(containers, is_pod_ready="Ready" in true_conditions) or word
-    if is_deleting or seen.deleting:
+    if is_deleting:
         if status.reason == "NodeLost":
             word = "Unknown"
         elif not seen.phase.ended:

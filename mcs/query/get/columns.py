@@ -15,13 +15,20 @@ from mcs.accelerators import is_accelerator, list_accelerators
 from mcs.kubernetes.volumes.sizes import format_size
 from mcs.projections.run_history import parse_timestamp
 from mcs.quantities import CPU, MEMORY
+from mcs.query.get.model_table import format_model_table, needs_model_table
 from mcs.query.get.request import CapacityTotal, ListedRow
 from mcs.query.listings.claims import ClaimRow
 from mcs.query.listings.clusters import ClusterRow
-from mcs.query.listings.nodes import NodeRow
-from mcs.query.listings.pods import PodRow
+from mcs.query.listings.node_capacity import subtract_reserved
+from mcs.query.listings.nodes import NodeRow, NodeStatus
+from mcs.query.listings.pods import PodRow, PodStatus
 from mcs.text.amounts import format_amount
-from mcs.text.capacity import format_age, format_free_of_total, shorten_resource_names
+from mcs.text.capacity import (
+    format_age,
+    format_free_of_total,
+    format_rounded_amount,
+    shorten_resource_names,
+)
 
 MAX_ACCELERATOR_COLUMNS: Final = 2
 """The most accelerator types that get separate columns. With more, all share one column."""
@@ -57,7 +64,13 @@ def build_pod_columns(
 
     fields = ["namespace"] if with_namespace else []
     columns = [
-        *map(_create_field_column, (*fields, "name", "status", "cluster", "node")),
+        *map(_create_field_column, (*fields, "name")),
+        ListingColumn(
+            "READY", lambda row: f"{row.ready}/{row.containers}" if row.containers else "-"
+        ),
+        ListingColumn("STATUS", lambda row: row.display_status or str(row.status)),
+        ListingColumn("RESTARTS", _format_restarts),
+        *map(_create_field_column, ("cluster", "node")),
         ListingColumn("AGE", lambda row: format_creation_time(row.created)),
     ]
     if is_wide or with_source:
@@ -66,6 +79,7 @@ def build_pod_columns(
         columns += [
             _create_field_column("workload"),
             *_build_resource_columns("", accelerators, _format_request),
+            *([_create_field_column("model")] if accelerators else []),
             *map(_create_field_column, ("priority", "user", "reason")),
         ]
     return columns
@@ -91,27 +105,47 @@ def build_claim_columns(
     return columns
 
 
-def build_node_columns(accelerators: Collection[str], *, is_wide: bool) -> list[ListingColumn]:
-    """Return the columns for nodes."""
+def find_accelerator_details(rows: Iterable[ListedRow]) -> set[str]:
+    """Return which of the optional columns `model` and `reserved` have a value in some row."""
+    found = [e for row in rows if isinstance(row, NodeRow | ClusterRow) for e in row.accelerators]
+    return {"model" for each in found if each.has_model} | {
+        "reserved" for each in found if each.idle_reserved
+    }
+
+
+def build_node_columns(
+    accelerators: Collection[str], details: Collection[str] = (), *, is_wide: bool
+) -> list[ListingColumn]:
+    """Return the columns for nodes. `details` is a result of `find_accelerator_details`."""
     columns = [
-        *map(_create_field_column, ("cluster", "name", "status", "pods")),
+        *map(_create_field_column, ("cluster", "name")),
+        ListingColumn("STATUS", _format_node_status),
+        _create_field_column("pods"),
         *_build_resource_columns("FREE-", accelerators, _format_capacity),
+        *([ListingColumn("RESERVED", _format_reserved)] if "reserved" in details else []),
+        *([_create_field_column("model")] if "model" in details else []),
+        _create_field_column("other_pods"),
     ]
     if is_wide:
         columns += [
-            *map(_create_field_column, ("other_pods", "pool")),
+            _create_field_column("pool"),
             ListingColumn("RESERVED-FOR", lambda row: ",".join(row.reserved_for)),
+            ListingColumn("TAINTS", lambda row: ",".join(row.taints)),
         ]
     return columns
 
 
-def build_cluster_columns(accelerators: Collection[str], *, is_wide: bool) -> list[ListingColumn]:
-    """Return the columns for clusters."""
+def build_cluster_columns(
+    accelerators: Collection[str], details: Collection[str] = (), *, is_wide: bool
+) -> list[ListingColumn]:
+    """Return the columns for clusters. `details` is a result of `find_accelerator_details`."""
     columns = [
         *map(_create_field_column, ("name", "status")),
         ListingColumn("NODES", lambda row: f"{row.ready_nodes}/{row.nodes}"),
         _create_field_column("pods"),
         *_build_resource_columns("FREE-", accelerators, _format_capacity),
+        *([ListingColumn("RESERVED", _format_reserved)] if "reserved" in details else []),
+        *([ListingColumn("FREE-BY-MODEL", _format_models)] if "model" in details else []),
     ]
     if is_wide:
         columns += [
@@ -123,6 +157,20 @@ def build_cluster_columns(accelerators: Collection[str], *, is_wide: bool) -> li
     return columns
 
 
+def add_label_columns(
+    columns: Sequence[ListingColumn], keys: Sequence[str], *, show_labels: bool
+) -> list[ListingColumn]:
+    """Add the columns of `--label-columns` and `--show-labels`, with the headings of kubectl."""
+
+    def get_label(key: str, row: NodeRow | ClusterRow) -> str:
+        return row.labels.get(key, "")
+
+    added = [ListingColumn(key.rpartition("/")[2].upper(), partial(get_label, key)) for key in keys]
+    if show_labels and all(column.heading != "LABELS" for column in columns):
+        added.append(ListingColumn("LABELS", lambda row: _format_labels(row.labels)))
+    return sorted((*columns, *added), key=lambda column: column.heading == "CONDITIONS")
+
+
 def format_cells(
     columns: Sequence[ListingColumn], rows: Sequence[ListedRow], *, empty: str = "<none>"
 ) -> list[list[str]]:
@@ -131,13 +179,46 @@ def format_cells(
     return [[format_cell(row) or empty for format_cell in formatters] for row in rows]
 
 
-def describe_total(total: CapacityTotal) -> str:
-    """Describe the free capacity of all listed nodes or clusters, with accelerators first."""
+def describe_total(total: CapacityTotal) -> list[str]:
+    """Return the lines that describe the free capacity of all listed nodes or clusters."""
+    by_model = needs_model_table(total.accelerators)
+    available = subtract_reserved(total.free, total.idle_reserved)
     amounts = (
-        f"{format_free_of_total(name, total.free, total.allocatable)} {name}"
-        for name in (*list_accelerators(total.allocatable), CPU, MEMORY)
+        f"{format_free_of_total(name, available, total.allocatable)} {name}"
+        for name in (*(each.resource for each in total.accelerators if not by_model), CPU, MEMORY)
     )
-    return f"Free in total: {', '.join(amounts)}"
+    line = f"Free in total: {', '.join(amounts)}"
+    if reserved := [name for name in (CPU, MEMORY) if total.idle_reserved.get(name)]:
+        parts = (
+            f"{format_rounded_amount(name, total.idle_reserved[name])} {name}" for name in reserved
+        )
+        line += f" (reserved: {', '.join(parts)})"
+    return [line, "", *format_model_table(total.accelerators)] if by_model else [line]
+
+
+def _format_restarts(row: PodRow) -> str:
+    has_not_run = row.status in {PodStatus.PENDING, PodStatus.SCHEDULING_GATED, PodStatus.STARTING}
+    return str(row.restarts) if row.containers or row.restarts or has_not_run else "-"
+
+
+def _format_node_status(row: NodeRow) -> str:
+    if not row.cordoned:
+        return str(row.status)
+    condition = NodeStatus.READY if row.status is NodeStatus.SCHEDULING_DISABLED else row.status
+    return f"{condition},{NodeStatus.SCHEDULING_DISABLED}"
+
+
+def _format_reserved(row: NodeRow | ClusterRow) -> str:
+    reserved = [each for each in row.accelerators if each.idle_reserved]
+    if len({each.resource for each in row.accelerators}) > 1 and reserved:
+        return ",".join(f"{each.model}={each.idle_reserved}" for each in reserved)
+    return str(sum(each.idle_reserved for each in reserved)) if row.accelerators else ""
+
+
+def _format_models(row: ClusterRow) -> str:
+    return ",".join(
+        f"{each.model}={each.available}/{each.allocatable}" for each in row.accelerators
+    )
 
 
 def _create_field_column(field: str) -> ListingColumn:
@@ -172,7 +253,9 @@ def _format_request(resource: str, row: PodRow) -> str:
 def _format_capacity(resource: str, row: NodeRow | ClusterRow) -> str:
     if not row.allocatable.get(resource):
         return ""
-    return format_free_of_total(resource, row.free, row.allocatable)
+    return format_free_of_total(
+        resource, subtract_reserved(row.free, row.idle_reserved), row.allocatable
+    )
 
 
 def _format_labels(labels: Mapping[str, str]) -> str:

@@ -10,16 +10,25 @@ import msgspec
 
 from mcs.errors import BadSettings
 from mcs.quantities import Resources
+from mcs.query.listings.accelerators import AcceleratorCapacity
 from mcs.query.listings.claims import ClaimRow
 from mcs.query.listings.clusters import ClusterRow
 from mcs.query.listings.nodes import NodeRow
-from mcs.query.listings.pods import PodRow
+from mcs.query.listings.pods import PodRow, PodStatus
 
 ListedRow = PodRow | ClaimRow | NodeRow | ClusterRow
 _Status = TypeVar("_Status", bound=StrEnum)
 
 # kubectl shows the status `Completed` for a pod in the phase Succeeded, so accept both words.
 _STATUS_SYNONYMS: Final = {"completed": "succeeded"}
+CONTAINER_STATUSES: Final = (
+    *("CrashLoopBackOff", "Error", "OOMKilled", "Evicted", "NotReady", "DeadlineExceeded"),
+    *("ContainerCreating", "PodInitializing", "ImagePullBackOff", "ErrImagePull"),
+    *("ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError"),
+    *("CreateContainerError", "RunContainerError", "StartError", "ContainerStatusUnknown"),
+)
+"""The common words in kubectl's column STATUS, which `--state` accepts for pods."""
+_DISPLAYED_STATUSES: Final = {*map(str.lower, CONTAINER_STATUSES), "deleted", "notelected"}
 
 
 class ListingRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -33,8 +42,12 @@ class ListingRequest(msgspec.Struct, frozen=True, kw_only=True):
         node: The node on which the pods run, as `NAME` or `CLUSTER/NAME`.
         statuses: The values of `--state`, in uppercase or lowercase. Each value can contain several
             statuses, separated by commas.
-        resource: The full or short name of a resource, such as `nvidia.com/gpu` or `gpu`.
+        resource: The full or short name of a resource, such as `nvidia.com/gpu` or `gpu`, or a
+            model such as `a100`.
         at: The value of `--at`, which selects a time in the past.
+        since: The value of `--since`, which adds the pods that were deleted after that time.
+        selector: A label selector for nodes or clusters.
+        label_columns: The keys of the labels to show as columns.
     """
 
     names: tuple[str, ...] = ()
@@ -48,17 +61,24 @@ class ListingRequest(msgspec.Struct, frozen=True, kw_only=True):
     resource: str = ""
     sort_by: str = ""
     at: str = ""
+    since: str = ""
+    selector: str = ""
+    label_columns: tuple[str, ...] = ()
+    show_labels: bool = False
 
 
 class CapacityTotal(msgspec.Struct, frozen=True, kw_only=True):
     """The total capacity of the listed nodes or clusters, excluding lost clusters.
 
-    The field names are keys in the JSON output.
+    The field names are keys in the JSON output. `idle_reserved` is the part of `free` that Pending
+    pods have reserved. `accelerators` includes lost clusters, and counts them as unavailable.
     """
 
     allocatable: Resources
     used: Resources
     free: Resources
+    idle_reserved: Resources
+    accelerators: tuple[AcceleratorCapacity, ...]
 
 
 class Listing(msgspec.Struct, frozen=True, kw_only=True):
@@ -69,6 +89,7 @@ class Listing(msgspec.Struct, frozen=True, kw_only=True):
         rows: The requested rows, in the requested order.
         candidates: The rows before filtering by properties that can change, such as the status.
             When a row no longer matches the filters, a watch reads its new status from this list.
+        other_pods: The pods on the requested node that are not elected.
         notes: Sentences that help to interpret the rows.
         not_found: The error message for the requested names that do not exist, if there are any.
     """
@@ -77,6 +98,7 @@ class Listing(msgspec.Struct, frozen=True, kw_only=True):
     rows: Sequence[ListedRow]
     candidates: Sequence[ListedRow]
     total: CapacityTotal | None = None
+    other_pods: Sequence[PodRow] = ()
     notes: tuple[str, ...] = ()
     not_found: str = ""
 
@@ -95,6 +117,21 @@ def parse_statuses(texts: Iterable[str], statuses: type[_Status]) -> tuple[_Stat
             raise BadSettings(f"--state {word!r} is invalid: use one of {', '.join(statuses)}")
         parsed.append(status)
     return tuple(parsed)
+
+
+def parse_pod_statuses(texts: Iterable[str]) -> tuple[tuple[PodStatus, ...], set[str]]:
+    """Parse `--state` for pods into statuses, and lowercase words such as `crashloopbackoff`.
+
+    Raises:
+        BadSettings: A value is neither.
+    """
+    words = [word.strip() for text in texts for word in text.split(",")]
+    # Words such as `Init:0/2` and `ExitCode:3` cannot be enumerated.
+    shown = {word for word in map(str.lower, words) if word in _DISPLAYED_STATUSES or ":" in word}
+    try:
+        return parse_statuses((w for w in words if w.lower() not in shown), PodStatus), shown
+    except BadSettings as error:
+        raise BadSettings(f"{error}, or a status of kubectl such as CrashLoopBackOff") from None
 
 
 def split_node_name(text: str) -> tuple[str, str]:

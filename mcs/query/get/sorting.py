@@ -10,6 +10,7 @@ from mcs.errors import BadSettings
 from mcs.quantities import Resources
 from mcs.query.get.request import ListedRow
 from mcs.query.listings.claims import ClaimRow
+from mcs.query.listings.node_capacity import subtract_reserved
 from mcs.query.listings.pods import PodRow
 from mcs.text.capacity import matches_resource_name
 
@@ -18,13 +19,13 @@ _Row = TypeVar("_Row", bound=ListedRow)
 _FIELDS: Final = {
     "pod": (
         *("name", "namespace", "status", "cluster", "node", "age", "created"),
-        *("source", "workload", "priority", "user", "reason"),
+        *("source", "workload", "priority", "user", "reason", "ready", "restarts", "model"),
     ),
     "claim": (
         *("name", "namespace", "status", "cluster", "size", "class", "topology"),
         *("source", "guest", "reason"),
     ),
-    "node": ("name", "cluster", "status", "pods", "other-pods", "pool"),
+    "node": ("name", "cluster", "status", "pods", "other-pods", "pool", "model"),
     "cluster": ("name", "status", "nodes", "pods"),
 }
 # These are the JSONPath expressions that users most often pass to `kubectl get --sort-by`.
@@ -34,6 +35,7 @@ _KUBECTL_PATHS: Final = {
     "metadata.creationtimestamp": "created",
     "spec.nodename": "node",
     "spec.priority": "priority",
+    "status.containerstatuses[0].restartcount": "restarts",
     "status.phase": "status",
 }
 _COMMON_RESOURCES: Final = ("cpu", "memory", "gpu")
@@ -65,7 +67,8 @@ def sort_rows(kind: str, rows: Sequence[_Row], sort_by: str) -> Sequence[_Row]:
     if word == "age":
         word, is_descending = "created", not is_descending
     field = "storage_class" if word == "class" else word.replace("-", "_")
-    return sorted(rows, key=attrgetter(field), reverse=is_descending)
+    fields = ("status", "display_status") if (kind, word) == ("pod", "status") else (field,)
+    return sorted(rows, key=attrgetter(*fields), reverse=is_descending)
 
 
 def _create_resource_key(kind: str, rows: Sequence[ListedRow], word: str) -> Callable[[Any], int]:
@@ -82,4 +85,6 @@ def _create_resource_key(kind: str, rows: Sequence[ListedRow], word: str) -> Cal
 
 def _get_amounts(row: ListedRow) -> Resources:
     assert not isinstance(row, ClaimRow)
-    return row.requests if isinstance(row, PodRow) else row.free
+    return (
+        row.requests if isinstance(row, PodRow) else subtract_reserved(row.free, row.idle_reserved)
+    )

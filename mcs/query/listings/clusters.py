@@ -13,6 +13,7 @@ from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.projections.membership import ClusterMember
 from mcs.projections.state import State
 from mcs.quantities import Resources
+from mcs.query.listings.accelerators import AcceleratorCapacity
 from mcs.query.listings.node_capacity import (
     list_shown_resources,
     read_available_nodes,
@@ -55,6 +56,8 @@ class ClusterRow(msgspec.Struct, frozen=True, kw_only=True):
         used: The requests of all pods on the nodes, and of pods that mcs has booked on them.
         free: The amounts that are available to new pods. They are 0 if the cluster accepts no pods.
         pods: The number of elected pods that are placed in the cluster and have not ended.
+        idle_reserved: The part of `free` that Pending pods have reserved.
+        accelerators: The accelerators, by model.
     """
 
     name: str
@@ -69,12 +72,15 @@ class ClusterRow(msgspec.Struct, frozen=True, kw_only=True):
     used: Resources
     free: Resources
     pods: int
+    idle_reserved: Resources = {}
+    accelerators: tuple[AcceleratorCapacity, ...] = ()
 
 
 class ResourceSummary(msgspec.Struct, frozen=True, kw_only=True):
     """The supply of one resource in the clusters that are not lost, and the demand for it.
 
-    `pending` is the sum of the requests of the Pending pods.
+    `pending` is the sum of the requests of the Pending pods. `idle_reserved` is the part of `free`
+    that these pods have reserved.
     """
 
     name: str
@@ -82,6 +88,7 @@ class ResourceSummary(msgspec.Struct, frozen=True, kw_only=True):
     used: int
     free: int
     pending: int
+    idle_reserved: int = 0
 
     @property
     def scarcity(self) -> float:
@@ -121,6 +128,7 @@ def sum_resources(state: State, clusters: Sequence[ClusterRow] = ()) -> list[Res
             used=sum(each.used.get(name, 0) for each in reachable),
             free=sum(each.free.get(name, 0) for each in reachable),
             pending=sum(requests.get(name, 0) for requests in pending),
+            idle_reserved=sum(each.idle_reserved.get(name, 0) for each in reachable),
         )
         for name in list_shown_resources(offered)
     ]
@@ -172,6 +180,8 @@ def _build_row(state: State, member: ClusterMember, pod_count: int) -> ClusterRo
         used=dict(nodes.used),
         free=dict(nodes.free),
         pods=pod_count,
+        idle_reserved=dict(nodes.idle_reserved),
+        accelerators=nodes.accelerators,
     )
 
 

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
+from operator import attrgetter, sub
+from types import MappingProxyType
 from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -18,7 +20,10 @@ from mcs.accelerators import list_accelerators
 from mcs.projections.node_usage import Column, NodeNumberRegistry, NodeUsageTable, Rows
 from mcs.projections.nodes import NodeState
 from mcs.projections.state import State
-from mcs.quantities import CPU, MAX_AMOUNT, MEMORY, Resources
+from mcs.quantities import CPU, MAX_AMOUNT, MEMORY, Resources, add, sum_amounts
+from mcs.query.listings.accelerators import AcceleratorCapacity, find_node_models
+
+_get_hardware: Final = attrgetter("labels", "allocatable", "dra_resources")
 
 
 def list_shown_resources(amounts: Mapping[str, int]) -> list[str]:
@@ -42,6 +47,8 @@ class NodeGroupCpuUsage(msgspec.Struct, kw_only=True):
         reserved: The part of `used` that is booked for delegates which are not bound yet.
         pods: The number of elected pods, including bookings.
         resources: The allocatable, used and free amount of CPU, memory and each accelerator.
+        idle_reserved: The part of the free amounts that Pending pods have reserved.
+        models: The model of each accelerator, or an empty string if the nodes' models differ.
     """
 
     node: str
@@ -53,6 +60,8 @@ class NodeGroupCpuUsage(msgspec.Struct, kw_only=True):
     reserved: int = 0
     pods: int = 0
     resources: dict[str, tuple[int, int, int]] = {}
+    idle_reserved: Resources = {}
+    models: dict[str, str] = {}
 
 
 class ElectedPodUsage(NamedTuple):
@@ -68,8 +77,28 @@ class ElectedPodUsage(NamedTuple):
     is_booking: bool = False
 
 
+class NodeModels:
+    """The accelerator models of a list of nodes, which are read from the labels on first use."""
+
+    def __init__(self, nodes: Sequence[NodeState] = ()) -> None:
+        self._nodes = nodes
+
+    @cached_property
+    def positions(self) -> dict[tuple[str, str], Rows]:
+        """The positions of the nodes in the list, by model and resource."""
+        found: dict[tuple[str, str], list[int]] = {}
+        for position, node in enumerate(self._nodes):
+            for resource, model in find_node_models(node).items():
+                found.setdefault((model, resource), []).append(position)
+        return {key: np.array(found[key], np.intp) for key in sorted(found)}
+
+
 class ClusterNodes:
-    """The capacity and usage of one cluster's nodes, as arrays in the order of `names`."""
+    """The capacity and usage of one cluster's nodes, as arrays in the order of `names`.
+
+    The *free* capacity is the unused capacity of the nodes that accept pods. Pending pods can have
+    reserved a part of it, and the rest is *available*.
+    """
 
     def __init__(
         self,
@@ -80,15 +109,22 @@ class ClusterNodes:
         ready: npt.NDArray[np.bool_],
         cordoned: npt.NDArray[np.bool_],
         index: Mapping[str, int] | None = None,
+        models: NodeModels | None = None,
+        reserved: Mapping[str, Resources] = MappingProxyType({}),
+        is_lost: bool = False,
     ) -> None:
         """Store the per-node arrays, and compute each node's free capacity.
 
         `index` maps each node name to its position in the arrays. It is built if it is omitted.
+        `reserved` holds the reserved amounts, by node name.
         """
         self.names = names
         self._allocatable = allocatable
         self._used = used
         self._ready = ready
+        self._cordoned = cordoned
+        self._models = models or NodeModels()
+        self._is_lost = is_lost
         self._index = index or {name: position for position, name in enumerate(names)}
         # A node that is not ready or is cordoned accepts no new pods. Such a node is shown with no
         # free capacity, even if it is empty.
@@ -97,6 +133,12 @@ class ClusterNodes:
             resource: np.maximum(column - used[resource], 0) * schedulable
             for resource, column in allocatable.items()
         }
+        self._idle_reserved = {name: np.zeros_like(free) for name, free in self._free.items()}
+        self._reserved_nodes = sorted(name for name in reserved if name in self._index)
+        for node in self._reserved_nodes:
+            for name, column in self._idle_reserved.items():
+                amount = min(reserved[node].get(name, 0), self.get_free_amount(node, name))
+                column[self._index[node]] = amount
 
     @cached_property
     def ready_node_count(self) -> int:
@@ -115,22 +157,72 @@ class ClusterNodes:
 
     @cached_property
     def free(self) -> Resources:
-        """The resources that are available to new pods."""
+        """The free resources, including those that are reserved."""
         return {resource: _sum(column) for resource, column in self._free.items()}
 
-    def without_free_capacity(self) -> ClusterNodes:
-        """Return a copy in which no node accepts pods, as in a cluster that is lost or cordoned."""
+    @cached_property
+    def idle_reserved(self) -> Resources:
+        """The free resources that Pending pods have reserved."""
+        return sum_amounts(map(self.get_idle_reserved, self._reserved_nodes))
+
+    @cached_property
+    def accelerators(self) -> tuple[AcceleratorCapacity, ...]:
+        """The accelerators of all nodes, by model."""
+        if not list_accelerators(self.allocatable):
+            return ()
+        groups = self._models.positions.items()
+        return tuple(self._count_model(name, model, rows) for (model, name), rows in groups)
+
+    def list_node_accelerators(self, node: NodeState) -> tuple[AcceleratorCapacity, ...]:
+        """Return the accelerators of one node, by model."""
+        rows = slice(self._index[node.name], self._index[node.name] + 1)
+        return tuple(self._count_model(*each, rows) for each in find_node_models(node).items())
+
+    def _count_model(self, resource: str, model: str, rows: Rows | slice) -> AcceleratorCapacity:
+        allocatable, used, free, reserved = (
+            columns[resource][rows].tolist()
+            for columns in (self._allocatable, self._used, self._free, self._idle_reserved)
+        )
+        # The requests exceed the allocatable amount if a device fails while a pod uses it.
+        in_use = 0 if self._is_lost else sum(map(min, used, allocatable))
+        return AcceleratorCapacity(
+            resource=resource,
+            model=model,
+            allocatable=sum(allocatable),
+            used=in_use,
+            available=sum(free) - sum(reserved),
+            idle_reserved=sum(reserved),
+            unavailable=sum(allocatable) - in_use - sum(free),
+            most_on_one_node=max(map(sub, free, reserved)),
+        )
+
+    def restrict(
+        self, reserved: Mapping[str, Resources], *, is_closed: bool, is_lost: bool
+    ) -> ClusterNodes:
+        """Return a copy with reservations, in which no node accepts pods if `is_closed`."""
         return ClusterNodes(
             self.names,
             allocatable=self._allocatable,
             used=self._used,
             ready=self._ready,
-            cordoned=np.ones(len(self.names), np.bool_),
+            cordoned=self._cordoned | is_closed,
             index=self._index,
+            models=self._models,
+            reserved=reserved,
+            is_lost=is_lost,
         )
 
+    def get_idle_reserved(self, node: str) -> Resources:
+        """Return the free resources of a node that Pending pods have reserved."""
+        row = self._index[node]
+        return {name: int(each[row]) for name, each in self._idle_reserved.items() if each[row]}
+
+    def get_available_amount(self, node: str, resource: str) -> int:
+        """Return the amount of a resource that is free and not reserved on a node."""
+        return self.get_free_amount(node, resource) - self.get_idle_reserved(node).get(resource, 0)
+
     def get_free_amount(self, node: str, resource: str) -> int:
-        """Return the amount of a resource that is available to new pods on a node."""
+        """Return the free amount of a resource on a node, including the part that is reserved."""
         column = self._free.get(resource)
         return 0 if column is None else int(column[self._index[node]])
 
@@ -167,6 +259,13 @@ class ClusterNodes:
                 group.reserved += pod.millicores * pod.is_booking
                 if pod.source:
                     group.used[pod.source] = group.used.get(pod.source, 0) + pod.millicores
+        for node in self._reserved_nodes:
+            group = groups[self._index[node] // size]
+            group.idle_reserved = add(group.idle_reserved, self.get_idle_reserved(node))
+        for (model, resource), rows in self._models.positions.items() if self.accelerators else ():
+            for number in np.unique(rows // size).tolist():
+                models = groups[number].models
+                models[resource] = "" if resource in models else model
         return tuple(groups)
 
     def _sum_by_group(self, resource: str, starts: Rows) -> list[tuple[int, int, int]]:
@@ -183,11 +282,25 @@ def read_cluster_nodes(state: State, cluster: str) -> ClusterNodes:
 
 
 def read_available_nodes(state: State, cluster: str) -> ClusterNodes:
-    """Return the nodes of a cluster, without free capacity if mcs places no pods in the cluster."""
+    """Return a cluster's nodes and reservations, with nothing free if it accepts no pods."""
     nodes, member = read_cluster_nodes(state, cluster), state.membership.members[cluster]
     is_closed = member.lost or member.left or member.cordoned or member.removing
     is_closed = is_closed or member.heartbeat.switched_off
-    return nodes.without_free_capacity() if is_closed else nodes
+    reserved: dict[str, Resources] = {}
+    for uid, reservation in state.node_reservations.items():
+        # A pod that has left the queue already uses its reserved capacity, or no longer needs it.
+        if state.backlog.queue.get_equivalence_class(uid) is not None:
+            for each in reservation.nodes:
+                if each.cluster == cluster:
+                    reserved[each.name] = add(reserved.get(each.name, {}), each.requests)
+    if not (is_closed or reserved):
+        return nodes
+    return nodes.restrict(reserved, is_closed=bool(is_closed), is_lost=member.lost)
+
+
+def subtract_reserved(free: Mapping[str, int], idle_reserved: Mapping[str, int]) -> Resources:
+    """Return the part of the free amounts that any new pod can get."""
+    return {name: amount - idle_reserved.get(name, 0) for name, amount in free.items()}
 
 
 def read_common_labels(state: State, cluster: str) -> dict[str, str]:
@@ -226,6 +339,7 @@ class _NodeReader:
     def __init__(self, usage: NodeUsageTable, nodes: Mapping[str, NodeState]) -> None:
         self._names = sorted(nodes)
         ordered = self._nodes = [nodes[name] for name in self._names]
+        self._models = NodeModels(ordered)
         offered = {name: 1 for node in ordered for name, size in node.allocatable.items() if size}
         self._allocatable = {
             resource: np.array([node.allocatable.get(resource, 0) for node in ordered], np.int64)
@@ -267,7 +381,7 @@ class _NodeReader:
                 return False
             known = self._nodes[index]
             if node is not known:
-                if (node.labels, node.allocatable) != (known.labels, known.allocatable):
+                if _get_hardware(node) != _get_hardware(known):
                     return False
                 self._nodes[index] = node
                 self._ready[index], self._cordoned[index] = node.ready, node.cordoned
@@ -284,6 +398,7 @@ class _NodeReader:
             ready=self._ready,
             cordoned=self._cordoned,
             index=self._index,
+            models=self._models,
         )
 
 

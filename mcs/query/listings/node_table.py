@@ -53,7 +53,7 @@ def read_node_page(state: State, time_ms: int, wanted: NodeFilter, page: PageReq
 def _get_sort_key(state: State, page: PageRequest) -> Callable[[NodeState], Any]:
     if page.sorts_by_resource:
         get_capacity = cache(partial(read_available_nodes, state))
-        return lambda node: get_capacity(node.cluster).get_free_amount(node.name, page.sort)
+        return lambda node: get_capacity(node.cluster).get_available_amount(node.name, page.sort)
     if page.sort == "status":
         return lambda node: _STATUS_RANKS[get_node_status(state, node)]
     if page.sort == "pods":

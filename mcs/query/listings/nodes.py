@@ -10,6 +10,7 @@ import msgspec
 from mcs.projections.nodes import NodeState
 from mcs.projections.state import State
 from mcs.quantities import PODS, Resources, add
+from mcs.query.listings.accelerators import AcceleratorCapacity, find_node_models
 from mcs.query.listings.node_capacity import list_shown_resources, read_available_nodes
 from mcs.query.listings.pods import split_search
 
@@ -35,6 +36,9 @@ class NodeRow(msgspec.Struct, frozen=True, kw_only=True):
         other_pods: The number of pods that mcs does not manage.
         other_requests: The total requests of the pods that mcs does not manage.
         reserved_for: The Pending pods that have reserved the node, as `NAMESPACE/NAME`.
+        idle_reserved: The part of `free` that Pending pods have reserved.
+        accelerators: The accelerators, by model.
+        taints: The taints, as `KEY=VALUE:EFFECT`.
     """
 
     cluster: str
@@ -49,13 +53,23 @@ class NodeRow(msgspec.Struct, frozen=True, kw_only=True):
     other_pods: int
     other_requests: Resources
     reserved_for: tuple[str, ...]
+    idle_reserved: Resources = {}
+    accelerators: tuple[AcceleratorCapacity, ...] = ()
+    cordoned: bool = False
+    taints: tuple[str, ...] = ()
+
+    @property
+    def model(self) -> str:
+        """The known models of the node's accelerators, separated by commas."""
+        return ",".join(each.model for each in self.accelerators if each.has_model)
 
 
 class NodeFilter(msgspec.Struct, frozen=True, kw_only=True):
     """The conditions that a listed node must meet. An empty field matches every node.
 
     Attributes:
-        search: Words that must each occur in the node's name or pool. Case is ignored.
+        search: Words that must each occur in the node's name, pool or accelerator models. Case is
+            ignored.
         resource: A resource that the node has, such as `nvidia.com/gpu`.
     """
 
@@ -80,12 +94,17 @@ def select_nodes(state: State, wanted: NodeFilter) -> list[NodeState]:
             names = by_name.keys() & wanted.names if wanted.names else by_name
             nodes += [by_name[name] for name in sorted(names)]
     for word in split_search(wanted.search):
-        nodes = [node for node in nodes if word in f"{node.name} {node.pool}".lower()]
+        nodes = [node for node in nodes if word in _get_searched_text(node)]
     if wanted.resource:
         nodes = [node for node in nodes if node.allocatable.get(wanted.resource)]
     if wanted.statuses:
         nodes = [node for node in nodes if get_node_status(state, node) in wanted.statuses]
     return nodes
+
+
+def _get_searched_text(node: NodeState) -> str:
+    models = (model for name, model in find_node_models(node).items() if model != name)
+    return " ".join((node.name, node.pool, *models)).lower()
 
 
 def get_node_status(state: State, node: NodeState) -> NodeStatus:
@@ -124,6 +143,13 @@ def build_node_rows(state: State, nodes: Sequence[NodeState]) -> list[NodeRow]:
                 other_pods=others.pop(PODS),
                 other_requests=others,
                 reserved_for=tuple(holders.get((node.cluster, node.name), ())),
+                idle_reserved=capacity.get_idle_reserved(node.name),
+                accelerators=capacity.list_node_accelerators(node),
+                cordoned=node.cordoned,
+                taints=tuple(
+                    f"{each.key}{'=' if each.value else ''}{each.value}:{each.effect}"
+                    for each in node.taints
+                ),
             )
         )
     return rows

@@ -64,6 +64,8 @@ class WorkloadRow(msgspec.Struct, frozen=True, kw_only=True):
         created: The creationTimestamp of the oldest pod.
         reason: The reason why the pod that needs the most attention is not running, if any.
         pod: The only pod, or None if there are several.
+        display_statuses: The number of pods with each STATUS of kubectl.
+        restarts: The total restarts of the pods.
     """
 
     source: str
@@ -76,6 +78,8 @@ class WorkloadRow(msgspec.Struct, frozen=True, kw_only=True):
     created: str
     reason: str
     pod: PodRow | None
+    display_statuses: dict[str, int] = {}
+    restarts: int = 0
 
 
 class PodPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -154,6 +158,10 @@ class PodTable:
             keys = sizes
         elif page.sort in {"name", "workload"}:
             keys = self._title_ranks[pods[starts]]
+        elif page.sort == "restarts":
+            keys = np.add.reduceat(
+                self._columns.fields["restarts"].evaluate(float, np.float64)[pods], starts
+            )
         elif page.sorts_by_resource:
             keys = np.add.reduceat((self._get_sort_keys(page) * self._has_not_ended)[pods], starts)
         else:
@@ -180,7 +188,10 @@ class PodTable:
 
     def _summarize_workload(self, pods: Indexes) -> WorkloadRow:
         columns = self._columns
-        most_urgent = columns.get_row(pods[np.argmin(columns.fields["status"].codes[pods])])
+        # Among pods with the same status, a pod with a reason is more urgent, as in a crash loop.
+        statuses, reasons = columns.fields["status"], columns.fields["reason"]
+        has_no_reason = (reasons.codes[pods] == 0) & (not reasons.values[0])
+        most_urgent = columns.get_row(pods[np.argmin(2 * statuses.codes[pods] + has_no_reason)])
         requests = columns.count_values("requests", pods[self._has_not_ended[pods]])
         return WorkloadRow(
             source=most_urgent.source,
@@ -196,4 +207,6 @@ class PodTable:
             created=columns.count_values("created", pods)[0][0],
             reason=most_urgent.reason,
             pod=most_urgent if len(pods) == 1 else None,
+            display_statuses=dict(columns.count_values("display_status", pods)),
+            restarts=sum(each * count for each, count in columns.count_values("restarts", pods)),
         )

@@ -11,7 +11,9 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from mcs.accelerators import find_accelerator_model, list_accelerators
 from mcs.events.observations import End, Phase
+from mcs.kubernetes.status.pod_health import PodHealth, compute_pod_health
 from mcs.projections.placement import ENDED, Placement
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
@@ -47,8 +49,19 @@ _STATUS_BY_PHASE: Final = {
     Phase.FAILED: PodStatus.FAILED,
     Phase.UNKNOWN: PodStatus.UNKNOWN,
 }
-_SEARCHED_FIELDS: Final = ("name", "namespace", "workload", "user", "cluster", "node")
+_SEARCHED_FIELDS: Final = (
+    "name",
+    "namespace",
+    "workload",
+    "user",
+    "cluster",
+    "node",
+    "model",
+    "display_status",
+)
 _NOT_PLACED: Final = {PodStatus.PENDING, PodStatus.SCHEDULING_GATED}
+ENDED_STATUSES: Final = frozenset({PodStatus.SUCCEEDED, PodStatus.FAILED})
+_READY_CONDITION: Final = b'"type":"Ready","status":"True"'
 
 
 class PodRow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -61,7 +74,14 @@ class PodRow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         cluster: The cluster in which the pod runs or ran. It is empty until the pod is placed.
         node: The node on which the pod runs or ran. It is empty until the pod is bound.
         created: The pod's creationTimestamp.
-        reason: The reason why the pod is not running, if there is one.
+        reason: The reason why the pod is not running or not healthy, if there is one.
+        display_status: The STATUS of kubectl, such as `CrashLoopBackOff`. It equals `status` if the
+            pod's containers say nothing more, and is empty in the answer of an older query server.
+        ready: The number of containers that are ready.
+        containers: The number of containers, or 0 if no kubelet reports them.
+        restarts: The number of restarts of the containers.
+        last_restart: The RFC 3339 time of the last restart, if it is known.
+        model: The models of the accelerators that the pod has on its node, if they are known.
     """
 
     source: str
@@ -77,6 +97,17 @@ class PodRow(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     priority: int
     created: str
     reason: str
+    display_status: str = ""
+    ready: int = 0
+    containers: int = 0
+    restarts: int = 0
+    last_restart: str = ""
+    model: str = ""
+
+    @property
+    def is_unhealthy(self) -> bool:
+        """Whether the pod is in the phase Running, but crashes or is not ready."""
+        return self.status is PodStatus.RUNNING and bool(self.reason)
 
 
 class RowPredicate(NamedTuple):
@@ -90,8 +121,8 @@ class PodFilter(msgspec.Struct, frozen=True, kw_only=True):
     """The conditions that a listed pod must meet. An empty field matches every pod.
 
     Attributes:
-        search: Words that must each occur in the pod's name, namespace, workload, user, cluster or
-            node. Case is ignored.
+        search: Words that must each occur in the pod's name, namespace, workload, user, cluster,
+            node, accelerator model or displayed status. Case is ignored.
         source: The cluster in which the pod was created.
         workload: A workload such as `job/train` (see `belongs_to_workload`).
         cluster: The cluster in which the pod runs.
@@ -147,16 +178,20 @@ def list_pods(state: State, wanted: PodFilter = PodFilter()) -> list[PodRow]:  #
 
     A pod that has ended is listed until it is deleted.
     """
+    return sorted(build_matching_rows(state, state.backlog.proxies.values(), wanted), key=BY_NAME)
+
+
+def build_matching_rows(state: State, pods: Iterable[Proxy], wanted: PodFilter) -> list[PodRow]:
+    """Build the rows of those of the given pods that match a filter."""
     names = frozenset(wanted.names)
     proxies = [
         proxy
-        for proxy in state.backlog.proxies.values()
+        for proxy in pods
         if wanted.namespace in {"", proxy.namespace}
         and (not names or proxy.name in names)
         and (not wanted.workload or belongs_to_workload(state, proxy, wanted.workload))
     ]
-    rows = select_pods(build_pod_rows(state, proxies), msgspec.structs.replace(wanted, workload=""))
-    return sorted(rows, key=BY_NAME)
+    return select_pods(build_pod_rows(state, proxies), msgspec.structs.replace(wanted, workload=""))
 
 
 def select_pods(rows: list[PodRow], wanted: PodFilter) -> list[PodRow]:
@@ -188,6 +223,30 @@ def count_pods_by_status(state: State) -> dict[PodStatus, int]:
         for proxy in state.backlog.proxies.values()
     )
     return {status: counts[status] for status in PodStatus if status in counts}
+
+
+def count_unhealthy_pods(state: State, namespace: str = "", cluster: str = "") -> dict[str, int]:
+    """Count the Running pods that crash or are not ready, by a word such as `CrashLoopBackOff`."""
+    counts = Counter[str]()
+    for placement in state.ledger.placements.values():
+        seen = placement.seen
+        # The web UI counts several times a second, so the status of a ready pod is not decoded.
+        if (
+            seen is None
+            or seen.phase is not Phase.RUNNING
+            or _READY_CONDITION in bytes(seen.status)
+        ):
+            continue
+        problem = compute_pod_health(seen).running_problem
+        proxy = state.backlog.proxies.get(placement.uid) if problem else None
+        if (
+            proxy is not None
+            and namespace in {"", proxy.namespace}
+            and cluster in {"", placement.target}
+            and _find_status(state, proxy, placement) is PodStatus.RUNNING
+        ):
+            counts[problem] += 1
+    return dict(sorted(counts.items()))
 
 
 def _find_last_placement(state: State, proxy: Proxy) -> Placement | None:
@@ -234,12 +293,18 @@ def _build_row(
         # Show the node that the target cluster has reported, and not `placement.node`, which is the
         # node that mcs booked. The target's kube-scheduler can choose a different node.
         cluster, node = placement.target, placement.seen.node if placement.seen else ""
+    health = _find_health(placement, status)
+    requests = proxy.requests or (placement.requests if placement is not None else {})
     if status in _NOT_PLACED:
         reason = summarize(proxy)
     elif status is PodStatus.UNKNOWN:
         reason = _explain_unknown_status(placement)
     elif placement is not None and status is not PodStatus.RUNNING:
         reason = placement.blocker or placement.problem
+        if not reason and status in {PodStatus.STARTING, PodStatus.FAILED}:
+            reason = health.last_failure
+    elif status is PodStatus.RUNNING and health.running_problem:
+        reason = _explain_unhealthy_pod(health)
     else:
         reason = ""
     return PodRow(
@@ -252,10 +317,50 @@ def _build_row(
         status=status,
         cluster=cluster,
         node=node,
-        requests=proxy.requests or (placement.requests if placement is not None else {}),
+        requests=requests,
         priority=proxy.priority,
         created=proxy.created,
         reason=reason,
+        display_status=health.status,
+        ready=health.ready,
+        containers=health.containers,
+        restarts=health.restarts,
+        last_restart=health.last_restart,
+        model=find_pod_model(state, cluster, node, requests),
+    )
+
+
+def find_pod_model(state: State, cluster: str, node: str, requests: Resources) -> str:
+    """Return the known models of the accelerators that a pod requests, separated by commas."""
+    if not node or not (names := list_accelerators(requests)):
+        return ""
+    found = state.inventory.nodes.get(cluster, {}).get(node)
+    models = {find_accelerator_model(name, found.labels if found else {}) for name in names}
+    return ",".join(sorted(models.difference(names)))
+
+
+def _find_health(placement: Placement | None, status: PodStatus) -> PodHealth:
+    """Return kubectl's columns for a pod, corrected if the last report is outdated."""
+    if placement is None or placement.seen is None:
+        return PodHealth(status.value)
+    health = compute_pod_health(placement.seen, is_deleting=status is PodStatus.TERMINATING)
+    if status is PodStatus.UNKNOWN:
+        return health._replace(status=status.value, ready=0, containers=0)
+    if status in ENDED_STATUSES and not placement.phase.ended:
+        return health._replace(status=status.value, ready=0)
+    # In the lists of mcs, these two statuses mean that the pod has no cluster yet.
+    return health._replace(status=status.value) if health.status in _NOT_PLACED else health
+
+
+def _explain_unhealthy_pod(health: PodHealth) -> str:
+    not_ready = f"{health.ready} of {health.containers} containers are ready"
+    if not health.last_failure:
+        return not_ready
+    is_running_again = health.status == PodStatus.RUNNING
+    return (
+        f"{not_ready}, and earlier {health.last_failure}"
+        if is_running_again
+        else health.last_failure
     )
 
 

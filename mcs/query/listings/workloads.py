@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from mcs.events.observations import ProxyObserved
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.query.pods.references import KIND_SHORT_NAMES
@@ -15,7 +16,7 @@ _RANDOM: Final = "[bcdfghjklmnpqrstvwxz2456789]"
 _GENERATED_SUFFIX: Final = re.compile(rf"(?:-{_RANDOM}{{8,10}})?-{_RANDOM}{{5}}\Z|-[0-9]+\Z")
 
 
-def get_workload(state: State, proxy: Proxy) -> str:
+def get_workload(state: State, proxy: Proxy | ProxyObserved) -> str:
     """Return a pod's workload as `KIND/NAME`, such as `Job/train`.
 
     The log records no workload for a pod without a controller, or for a pod whose agent is older
@@ -29,7 +30,7 @@ def get_workload(state: State, proxy: Proxy) -> str:
     return proxy.name[: suffix.start()] if suffix else ""
 
 
-def belongs_to_workload(state: State, proxy: Proxy, reference: str) -> bool:
+def belongs_to_workload(state: State, proxy: Proxy | ProxyObserved, reference: str) -> bool:
     """Return whether a pod belongs to the workload that a user has named.
 
     Args:

@@ -12,8 +12,10 @@ from mcs.query.get.columns import (
     MAX_ACCELERATOR_COLUMNS,
     ListingColumn,
     build_cluster_columns,
+    find_accelerator_details,
     format_cells,
 )
+from mcs.query.get.model_table import format_model_table, needs_model_table
 from mcs.query.listings.clusters import ClusterRow, ClusterStatus
 from mcs.query.status.model import FederationStatus
 from mcs.text.amounts import format_duration
@@ -34,15 +36,30 @@ _OPTIONAL_HEADINGS: Final = ("PODS", "NODES")
 def format_detailed_cluster_table(status: FederationStatus) -> list[StyledText]:
     """Format a table with every cluster and every column."""
     ages = {each.name: f"{format_duration(each.heard_s)} ago" for each in status.clusters}
+    details = find_accelerator_details(_list_rows(status))
     *columns, conditions = (
         column
-        for column in build_cluster_columns(_list_accelerators(status), is_wide=True)
+        for column in build_cluster_columns(_list_accelerators(status), details, is_wide=True)
         if column.heading != "LABELS"
     )
     seen = ListingColumn("LAST-SEEN", lambda row: ages.get(row.name, ""))
     lines = _format_table(status, _list_rows(status), [*columns, seen, conditions])
     if removed := [each.name for each in status.clusters if each.is_removed]:
         lines.append(build_text(quiet(f"Clusters that were removed: {', '.join(removed)}")))
+    return lines + format_models(status, len(status.accelerators))
+
+
+def format_models(status: FederationStatus, max_rows: int) -> list[StyledText]:
+    """Format an empty line and a table of the most numerous accelerator models, if it is needed."""
+    if not needs_model_table(status.accelerators):
+        return []
+    ranked = sorted(status.accelerators, key=lambda each: -each.allocatable)
+    headings, *rows = format_model_table(sorted(ranked[:max_rows], key=lambda each: each.model))
+    lines = [(), build_text(quiet(headings)), *map(build_text, rows)] if rows else []
+    if more := len(ranked) - len(rows):
+        lines.append(
+            build_text(quiet(f"{'Other' if rows else 'Accelerator'} models: {more:,} (-o wide)"))
+        )
     return lines
 
 
@@ -128,6 +145,8 @@ def _format_table(
 def _sum_clusters(status: FederationStatus) -> ClusterRow:
     """Add up all clusters in one row. The amounts do not include lost clusters."""
     rows = _list_rows(status)
+    # A sum over several models would mislead, so the table of models takes its place.
+    models = Counter(each.resource for each in status.accelerators)
     return ClusterRow(
         name="",
         status=ClusterStatus.READY,
@@ -137,8 +156,11 @@ def _sum_clusters(status: FederationStatus) -> ClusterRow:
         kubernetes="",
         nodes=sum(row.nodes for row in rows),
         ready_nodes=sum(row.ready_nodes for row in rows),
-        allocatable={each.name: each.allocatable for each in status.resources},
+        allocatable={
+            each.name: each.allocatable for each in status.resources if models[each.name] <= 1
+        },
         used={each.name: each.used for each in status.resources},
         free={each.name: each.free for each in status.resources},
+        idle_reserved={each.name: each.idle_reserved for each in status.resources},
         pods=sum(row.pods for row in rows),
     )

@@ -13,8 +13,8 @@ from rich.table import Table
 from rich.text import Text
 
 from mcs.accelerators import list_accelerators
-from mcs.quantities import CPU
-from mcs.query.listings.node_capacity import NodeGroupCpuUsage
+from mcs.quantities import CPU, sum_amounts
+from mcs.query.listings.node_capacity import NodeGroupCpuUsage, subtract_reserved
 from mcs.query.status.live_scene import ClusterPanel, LivePodRow, LiveViewContent
 from mcs.text.capacity import format_rounded_amount, shorten_resource_names
 from mcs.text.rich_text import to_rich_text
@@ -107,8 +107,10 @@ def _describe_node(cluster: str, gauge: NodeGroupCpuUsage) -> tuple[str, str, st
     """Return the name of a node, its free CPU and accelerators, and its number of pods."""
     allocatable = {name: amounts[0] for name, amounts in gauge.resources.items()}
     accelerators = shorten_resource_names(list_accelerators(allocatable))
-    free = [f"{gauge.resources[name][2]} {short}" for name, short in accelerators.items()]
-    cpu = format_rounded_amount(CPU, gauge.free)
+    unused = {name: amounts[2] for name, amounts in gauge.resources.items()} | {CPU: gauge.free}
+    available = subtract_reserved(unused, gauge.idle_reserved)
+    free = [f"{available[name]} {short}" for name, short in accelerators.items()]
+    cpu = format_rounded_amount(CPU, available[CPU])
     # An amount in millicores is recognizable as CPU without the word.
     free = [cpu if cpu.endswith("m") else f"{cpu} cpu", *free[:_MAX_NAMED_ACCELERATORS]]
     pods = f"{gauge.pods} pod{'s' if gauge.pods != 1 else ''}"
@@ -132,6 +134,7 @@ def _combine_nodes(gauges: list[NodeGroupCpuUsage]) -> NodeGroupCpuUsage:
         reserved=sum(gauge.reserved for gauge in gauges),
         pods=sum(gauge.pods for gauge in gauges),
         resources=resources,
+        idle_reserved=sum_amounts(gauge.idle_reserved for gauge in gauges),
     )
 
 

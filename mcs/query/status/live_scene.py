@@ -9,6 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from mcs.events.observations import Phase
+from mcs.kubernetes.status.pod_health import compute_pod_health
 from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
@@ -129,7 +130,7 @@ def _describe_proxy(proxy: Proxy, latest: Placement | None) -> str:
     if proxy.deleting:
         return "Terminating"
     if latest is not None and (proxy.ended or latest.stage is PlacementStage.STARTED):
-        return str(latest.phase)
+        return _describe_phase(latest)
     if proxy.ended:
         return "ended"
     if latest is not None:
@@ -147,5 +148,12 @@ def _describe_delegate(latest: Placement) -> str:
     return (
         "Terminating"
         if latest.deleting and latest.stage < PlacementStage.ENDED
-        else str(latest.phase)
+        else _describe_phase(latest)
     )
+
+
+def _describe_phase(latest: Placement) -> str:
+    """Return a pod's phase, or a word such as `CrashLoopBackOff` if `Running` would mislead."""
+    if latest.seen is not None and latest.phase is Phase.RUNNING:
+        return compute_pod_health(latest.seen).running_problem or str(latest.phase)
+    return str(latest.phase)

@@ -25,6 +25,7 @@ from mcs.projections.membership import ClusterMember
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import SkippedEventStatistics, State
 from mcs.quantities import Resources, add, sum_amounts
+from mcs.query.listings.accelerators import AcceleratorCapacity, sum_accelerators
 from mcs.query.listings.clusters import (
     REMOVED_STATES,
     ClusterRow,
@@ -35,7 +36,13 @@ from mcs.query.listings.clusters import (
 )
 from mcs.query.listings.node_capacity import read_cluster_nodes
 from mcs.query.listings.pending import create_pending_summarizer, list_waiting_proxies
-from mcs.query.listings.pods import PodFilter, PodStatus, count_pods_by_status, list_pods
+from mcs.query.listings.pods import (
+    PodFilter,
+    PodStatus,
+    count_pods_by_status,
+    count_unhealthy_pods,
+    list_pods,
+)
 from mcs.query.status.reservations import ReservationStatus, summarize_reservations
 from mcs.query.status.stuck_pods import StuckPodOrAgent, find_stuck_pods_and_agents
 from mcs.query.status.teams import TeamStatus, summarize_teams
@@ -186,6 +193,8 @@ class FederationStatus(msgspec.Struct, frozen=True, kw_only=True):
         teams: The share of each source and namespace, which always refers to the whole fleet.
         idle_reserved: The reserved accelerators that no pod uses.
         warnings: Sentences about weights that have no effect.
+        accelerators: The accelerators of all clusters, by model.
+        unhealthy: The number of Running pods with each problem, such as `CrashLoopBackOff`.
     """
 
     clusters: tuple[MemberClusterStatus, ...]
@@ -206,6 +215,8 @@ class FederationStatus(msgspec.Struct, frozen=True, kw_only=True):
     teams: tuple[TeamStatus, ...] = ()
     idle_reserved: Resources = {}
     warnings: tuple[str, ...] = ()
+    accelerators: tuple[AcceleratorCapacity, ...] = ()
+    unhealthy: dict[str, int] = {}
 
 
 def build_status(
@@ -267,6 +278,8 @@ def build_status(
         teams=summarize_teams(state, wanted.namespace),
         idle_reserved=sum_idle_reserved(state, wanted),
         warnings=tuple(list_weight_warnings(state)),
+        accelerators=sum_accelerators(each for row in rows.values() for each in row.accelerators),
+        unhealthy=count_unhealthy_pods(state, wanted.namespace, wanted.cluster),
     )
 
 

@@ -17,7 +17,7 @@ from typing import Final
 from rich.text import Text
 
 from mcs.query.listings.pods import PodStatus
-from mcs.query.status.cluster_table import format_short_cluster_table
+from mcs.query.status.cluster_table import format_models, format_short_cluster_table
 from mcs.query.status.model import FederationStatus, MemberClusterStatus, WaitingPod
 from mcs.query.status.phrases import (
     NO_CLUSTERS,
@@ -43,10 +43,11 @@ _MAX_LINES_OF_A_TEXT: Final = 3
 _MAX_TEAMS: Final = 10
 _INDENT: Final = "  "
 
-# Entries are added to the sections in this repeating order. Clusters and teams get more turns,
-# because each takes only one line, while other entries often take several.
+# Entries are added to the sections in this repeating order. Clusters, models and teams get more
+# turns, because each takes only one line, while other entries often take several.
 _TURNS: Final = (
-    *("pending", "clusters", "clusters", "stuck", "problems", "clusters", "reservations"),
+    *("pending", "clusters", "clusters", "models", "models", "models"),
+    *("stuck", "problems", "clusters", "reservations"),
     *("teams", "teams"),
 )
 
@@ -108,6 +109,7 @@ class _StatusSections:
         return {
             "clusters": self._format_clusters,
             "problems": self._format_cluster_problems,
+            "models": self._format_models,
             "teams": self._format_teams,
             "pending": self._format_pending_pods,
             "reservations": self._format_reservations,
@@ -140,6 +142,11 @@ class _StatusSections:
             )
         return lines
 
+    def _format_models(self, limit: int) -> list[Text]:
+        if not any(each.has_model for each in self._status.accelerators):
+            return []
+        return list(map(to_rich_text, format_models(self._status, limit)))
+
     def _format_teams(self, limit: int) -> list[Text]:
         teams, policy = self._status.teams, self._status.scheduler.policy
         # A team that is alone in the fleet is entitled to all of it, which needs no table.
@@ -152,7 +159,10 @@ class _StatusSections:
         return lines
 
     def _format_pending_pods(self, limit: int) -> list[Text]:
-        lines = [Text(), *self._wrap(describe_pod_counts(self._status.statuses))]
+        lines = [
+            Text(),
+            *self._wrap(describe_pod_counts(self._status.statuses, self._status.unhealthy)),
+        ]
         for pods in self._pending[:limit]:
             age = format_waiting_time(min(pod.created for pod in pods), self._status.time)
             word = PodStatus.SCHEDULING_GATED if pods[0].gates else PodStatus.PENDING

@@ -32,9 +32,15 @@ def describe_scheduler(row: SchedulerStatus) -> StyledText:
     return build_text("Scheduler ", state, quiet(more))
 
 
-def describe_pod_counts(counts: Mapping[PodStatus, int]) -> StyledText:
-    """Say how many elected pods have each status."""
-    text = ", ".join(f"{count:,} {status}" for status, count in counts.items())
+def describe_pod_counts(
+    counts: Mapping[PodStatus, int], unhealthy: Mapping[str, int]
+) -> StyledText:
+    """Say how many elected pods have each status. Unhealthy pods do not count as Running."""
+    parts: list[tuple[str, int]] = []
+    for status, count in counts.items():
+        problems = unhealthy if status is PodStatus.RUNNING else {}
+        parts += [(status, count - sum(problems.values())), *problems.items()]
+    text = ", ".join(f"{count:,} {word}" for word, count in parts if count)
     return build_text(verb("Pods:"), f" {text or 'none'}")
 
 

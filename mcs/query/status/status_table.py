@@ -53,7 +53,7 @@ def format_status(status: FederationStatus) -> RenderableType:
     sections: list[RenderableType] = [
         to_rich_text(describe_scheduler(status.scheduler)),
         _join_unwrapped(clusters),
-        to_rich_text(describe_pod_counts(status.statuses)),
+        to_rich_text(describe_pod_counts(status.statuses, status.unhealthy)),
     ]
     sections += (to_rich_text(build_text(wait("Warning:"), f" {each}")) for each in status.warnings)
     if status.teams:

@@ -17,6 +17,7 @@ from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY, Resources, sum_amounts
+from mcs.query.listings.accelerators import AcceleratorCapacity, sum_accelerators
 from mcs.query.listings.clusters import (
     ClusterRow,
     ResourceSummary,
@@ -30,7 +31,7 @@ from mcs.query.listings.node_capacity import (
     read_available_nodes,
 )
 from mcs.query.listings.pending import PendingGroup, group_pending_pods
-from mcs.query.listings.pods import PodStatus, count_pods_by_status
+from mcs.query.listings.pods import PodStatus, count_pods_by_status, count_unhealthy_pods
 from mcs.query.status.model import count_running_pods, sum_idle_reserved
 from mcs.query.status.teams import TeamStatus, select_teams, summarize_teams
 from mcs.text.decision_text import describe_deferral_reasons
@@ -142,6 +143,8 @@ class WebUiFederationView(msgspec.Struct, frozen=True, kw_only=True):
         team_count: The number of teams, including those that are not listed.
         idle_reserved: The reserved accelerators that no pod uses.
         warnings: Sentences about weights that have no effect.
+        accelerators: The accelerators of all clusters, by model.
+        unhealthy: The number of Running pods with each problem, such as `CrashLoopBackOff`.
     """
 
     time_ms: int
@@ -160,6 +163,8 @@ class WebUiFederationView(msgspec.Struct, frozen=True, kw_only=True):
     team_count: int = 0
     idle_reserved: Resources = {}
     warnings: tuple[str, ...] = ()
+    accelerators: tuple[AcceleratorCapacity, ...] = ()
+    unhealthy: dict[str, int] = {}
 
 
 def build_web_view(state: State, time_ns: int) -> WebUiFederationView:
@@ -186,6 +191,8 @@ def build_web_view(state: State, time_ns: int) -> WebUiFederationView:
         team_count=len(teams),
         idle_reserved=sum_idle_reserved(state),
         warnings=tuple(list_weight_warnings(state)),
+        accelerators=sum_accelerators(each for row in clusters for each in row.accelerators),
+        unhealthy=count_unhealthy_pods(state),
     )
 
 

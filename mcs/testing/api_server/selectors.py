@@ -6,7 +6,9 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from mcs.errors import Invalid
+from mcs.errors import BadSettings, Invalid
+from mcs.events.constraints import Requirement
+from mcs.kubernetes.label_selectors import parse_selector
 from mcs.testing.api_server import Json
 
 Matches = Callable[[Json], bool]
@@ -34,8 +36,6 @@ _FIELDS: Final[Mapping[str, Mapping[str, tuple[str, str]]]] = {
     "Secret": {"type": ("type", "")},
     "Namespace": {"status.phase": ("status", "phase")},
 }
-_COMMA = re.compile(r",(?![^(]*\))")
-_SET = re.compile(r"(\S+)\s+(in|notin)\s+\(([^)]*)\)\Z")
 _EQUAL = re.compile(r"([^=!\s]+)\s*(==|=|!=)\s*(\S*)\Z")
 
 
@@ -45,7 +45,11 @@ def selector(kind: str, namespace: str, labels: str, fields: str) -> Matches:
     Raises:
         Invalid: A selector cannot be parsed, or uses a field that is not selectable.
     """
-    predicates = [_parse_label_term(term.strip()) for term in _COMMA.split(labels) if term.strip()]
+    try:
+        predicates = [_match_labels(each) for each in parse_selector(labels)]
+    except BadSettings as error:
+        message = f"unable to parse requirement: {error}"
+        raise Invalid(message, code=400, reason="BadRequest") from None
     predicates += [
         _parse_field_term(kind, term.strip()) for term in fields.split(",") if term.strip()
     ]
@@ -54,23 +58,8 @@ def selector(kind: str, namespace: str, labels: str, fields: str) -> Matches:
     return lambda manifest: all(matches(manifest) for matches in predicates)
 
 
-def _parse_label_term(term: str) -> Matches:
-    if match := _SET.match(term):
-        key, operator, text = match.groups()
-        values = {value.strip() for value in text.split(",")}
-        if operator == "in":
-            return lambda manifest: _labels(manifest).get(key) in values
-        return lambda manifest: _labels(manifest).get(key) not in values
-    if match := _EQUAL.match(term):
-        key, operator, value = match.groups()
-        if operator == "!=":
-            return lambda manifest: _labels(manifest).get(key) != value
-        return lambda manifest: _labels(manifest).get(key) == value
-    if any(character in term for character in " =()"):
-        raise Invalid(f"unable to parse requirement: {term!r}", code=400, reason="BadRequest")
-    if term.startswith("!"):
-        return lambda manifest: term[1:] not in _labels(manifest)
-    return lambda manifest: term in _labels(manifest)
+def _match_labels(requirement: Requirement) -> Matches:
+    return lambda manifest: requirement.holds(_labels(manifest))
 
 
 def _parse_field_term(kind: str, term: str) -> Matches:
