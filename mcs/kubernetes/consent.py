@@ -49,6 +49,11 @@ def includes_target(targets: Collection[str], target: str) -> bool:
     return target in targets or ALL_TARGETS in targets
 
 
+def allows_placement(service_targets: Collection[str], target: str) -> bool:
+    """Return whether pods may run in `target`, given the targets that their namespace names."""
+    return not service_targets or includes_target(service_targets, target)
+
+
 def _list_targets(
     labels: Labels, values: Collection[str], prefix: str = TARGET_LABELS
 ) -> frozenset[str]:

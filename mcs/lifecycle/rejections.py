@@ -59,11 +59,15 @@ def check_object_access(
     placement: Placement, kind: str, name: str, item: Object | None
 ) -> DelegateRejected | None:
     """Return a rejection if a remote pod needs an object that is missing or that it may not use."""
-    labels = item.metadata.labels or {} if item is not None else {}
-    allowed = AllowedSources(frozenset(list_allowed_sources(labels)))
-    if placement.source == placement.target or allowed.is_open_to(placement.source):
+    if placement.source == placement.target or is_labeled_for_source(item, placement.source):
         return None
     return reject_disallowed_source(placement, kind, name)
+
+
+def is_labeled_for_source(item: Object | None, source: str) -> bool:
+    """Return whether an object exists, and has a label that lets the pods of `source` use it."""
+    labels = item.metadata.labels or {} if item is not None else {}
+    return AllowedSources(frozenset(list_allowed_sources(labels))).is_open_to(source)
 
 
 def reject_disallowed_source(placement: Placement, kind: str, name: str) -> DelegateRejected:

@@ -8,12 +8,14 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from mcs.kubernetes.consent import Labels, list_targets_of_object, list_targets_of_services
 from mcs.kubernetes.container_ports import is_tcp
 from mcs.kubernetes.kinds import (
     CamelCaseStruct,
     Kind,
     Object,
     ObjectReference,
+    Service,
     ServicePort,
     ServiceSpec,
 )
@@ -157,6 +159,14 @@ def is_covered_by_namespace_label(spec: ServiceSpec) -> bool:
     can be any address that the relay reaches. The relay never connects to an external name.
     """
     return bool(spec.selector) or spec.type == EXTERNAL_NAME
+
+
+def list_targets_of_service(service: Service, namespace_labels: Labels) -> frozenset[str]:
+    """Return the targets to which a Service is open, through its labels or its namespace's."""
+    targets = list_targets_of_object(service.metadata.labels)
+    if is_covered_by_namespace_label(service.spec):
+        targets |= list_targets_of_services(namespace_labels)
+    return targets
 
 
 def list_client_ports(spec: ServiceSpec, slices: Iterable[BackendSlice]) -> tuple[ServicePort, ...]:

@@ -18,15 +18,13 @@ from mcs.events.decisions import PodPlaced
 from mcs.kubernetes.consent import (
     ALL_TARGETS,
     includes_target,
-    list_targets_of_object,
-    list_targets_of_services,
 )
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import CONFIG_MAPS, NAMESPACES, SERVICES, Service
 from mcs.kubernetes.objects.dependencies import CONFIG_MAP, list_pod_dependencies
 from mcs.kubernetes.status.reachability import is_target_network_joined, service_selector_matches
 from mcs.names import NAMESPACE_ENABLED, TARGET_LABELS
-from mcs.networking.open_services import is_covered_by_namespace_label
+from mcs.networking.open_services import list_targets_of_service
 from mcs.networking.service_references import (
     ServiceReference,
     find_service_references,
@@ -120,9 +118,7 @@ def _has_port(service: Service, port: int) -> bool:
 
 
 def _is_open(service: Service, namespace_labels: Mapping[str, str], target: str) -> bool:
-    targets = list_targets_of_object(service.metadata.labels)
-    if is_covered_by_namespace_label(service.spec):
-        targets |= list_targets_of_services(namespace_labels)
+    targets = list_targets_of_service(service, namespace_labels)
     return includes_target(targets, target) if target else bool(targets)
 
 

@@ -36,6 +36,7 @@ class TokenReview(Object, frozen=True, kw_only=True):
 
 class _AccessStatus(CamelCaseStruct, frozen=True, kw_only=True):
     allowed: bool = False
+    reason: str = ""
 
 
 class SubjectAccessReview(Object, frozen=True, kw_only=True):

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from mcs.decisions.constraints.constraint import Constraint, Hint
 from mcs.decisions.constraints.hints import CLUSTER_STATUS
 from mcs.events.decisions import Excluded, Exclusion
-from mcs.kubernetes.consent import OPEN_ALL, OPEN_SERVICES, includes_target
+from mcs.kubernetes.consent import OPEN_ALL, OPEN_SERVICES, allows_placement, includes_target
 from mcs.kubernetes.objects.dependencies import SINGLE_SERVICES, find_account_name
 from mcs.names import TARGET_LABELS
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey
@@ -75,7 +75,7 @@ def check_consent(
     if target.name == pods.source:
         return None
     namespace = objects.get_consent(pods.source, pods.namespace)
-    if namespace.services and not includes_target(namespace.services, target.name):
+    if not allows_placement(namespace.services, target.name):
         label = f"{TARGET_LABELS}{target.name}={OPEN_ALL if namespace.identity else OPEN_SERVICES}"
         # The detail is stored in decisions, so its format must not change.
         command = f"kubectl label namespace {pods.namespace} {label}"

@@ -12,6 +12,7 @@ from mcs.install.checks.check import (
     HealthCheckDefinition,
     HealthProblem,
     format_context_placeholder,
+    format_install_command,
     format_kubectl_command,
     format_shell_command,
 )
@@ -62,8 +63,7 @@ def _check_version(facts: EventLogHealthData) -> Iterator[HealthProblem]:
         yield HealthProblem(
             f"the active scheduler supports event schema {facts.state.schema}, but this version of "
             f"mcs uses schema {facts.schema}: the additional data from newer agents is ignored",
-            "mcs manifests scheduler | "
-            + format_kubectl_command(facts.context, "apply", "-f", "-"),
+            format_install_command(facts.context),
             warning=True,
         )
 

@@ -37,7 +37,7 @@ def _check_endpoints(facts: ClusterFacts) -> Iterator[HealthProblem]:
             yield HealthProblem(
                 f"node {name} has no address: kubectl logs, exec and top do not work for pods in "
                 f"{target}",
-                "start the agent with --node-address, as `mcs manifests agent` does",
+                "start the agent with --node-address, as `mcs install` does",
                 warning=True,
             )
         elif node.error:

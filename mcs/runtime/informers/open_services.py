@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.kubernetes.consent import includes_target, list_targets_of_object, list_targets_of_services
+from mcs.kubernetes.consent import includes_target, list_targets_of_object
 from mcs.kubernetes.kinds import SERVICES, Service
 from mcs.networking.gateway_slices import SERVICE_NAME_LABEL
 from mcs.networking.open_services import (
@@ -19,7 +19,7 @@ from mcs.networking.open_services import (
     EXTERNAL_NAME,
     BackendSlice,
     ServiceName,
-    is_covered_by_namespace_label,
+    list_targets_of_service,
     parse_cluster_dns_name,
 )
 from mcs.ports import Clock, Cluster
@@ -80,14 +80,9 @@ class OpenServiceInformer:
 
     def is_open(self, service: Service, target: str) -> bool:
         """Return whether a Service is open to a target."""
-        if has_own_consent(service, target):
-            return True
         namespace = self._namespaces.get(service.metadata.namespace)
-        return (
-            namespace is not None
-            and is_covered_by_namespace_label(service.spec)
-            and includes_target(list_targets_of_services(namespace.metadata.labels), target)
-        )
+        labels = namespace.metadata.labels if namespace else None
+        return includes_target(list_targets_of_service(service, labels), target)
 
     def resolve(self, key: ServiceName, target: str) -> tuple[ServiceName, Service] | None:
         """Follow ExternalName Services within the cluster, and return the name that they lead to.
