@@ -258,7 +258,7 @@ async def _plan(
         if options.proxy_secret:
             await check_proxy_secret(site, options.proxy_secret)
         objects, kept = await keep_changed_fields(site, defaults[site.name])
-        warnings = [] if options.query_groups else await keep_query_access(site, objects)
+        warnings = await keep_query_access(site, objects, options.query_groups)
         for name in sorted({*options.open, *options.shared}) if site.has_agent else ():
             warnings += await keep_namespace_access(site, objects, name, earlier_clusters)
         obsolete = list_obsolete_objects(before, defaults[site.name]) if options.values else []

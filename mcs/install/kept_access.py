@@ -9,6 +9,7 @@ from mcs.agent.copies.namespace_access import ROLE_BINDINGS
 from mcs.deployment.kinds import get_kind_of_manifest
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.placement_queries import QUERIES_ROLE, is_query_binding
+from mcs.deployment.values.trees import find_value
 from mcs.install.checks.check import format_kubectl_command
 from mcs.install.kept_fields import FIELD_MANAGER, list_field_managers
 from mcs.install.sites import InstallationSite
@@ -19,6 +20,7 @@ from mcs.names import ALL_SOURCES, EXEC_ROLE, NAMESPACE_LABEL, SOURCE_LABELS, TA
 
 GRANTED_ANNOTATION: Final = "multicluster-scheduler/granted"
 """The annotation that lists the labels and the RoleBinding that `mcs install` gave a namespace."""
+_QUERY_GROUP: Final = "agent.queryGroup"
 _EXEC_GRANT: Final = f"rolebinding/{EXEC_ROLE}"
 
 
@@ -103,13 +105,20 @@ def _list_earlier_grants(stored: Json, current: Json, clusters: Collection[str])
     return granted
 
 
-async def keep_query_access(site: InstallationSite, objects: list[Json]) -> list[str]:
+async def keep_query_access(
+    site: InstallationSite, objects: list[Json], groups: Sequence[str]
+) -> list[str]:
     """Edit the manifests so that a reinstallation does not change who may use `kubectl mcs`.
 
+    Only `groups` that differ from the recorded value `agent.queryGroup` change the access.
     Return a warning if the ClusterRoleBinding for that command was removed.
     """
     binding = next(filter(is_query_binding, objects), None)
-    if binding is None:
+    given, recorded = (
+        find_value(each, _QUERY_GROUP) for each in (site.given_values, site.recorded_values)
+    )
+    is_repeated = given and given == recorded
+    if binding is None or (groups and not is_repeated):
         return []
     if stored := await site.read_if_exists(get_kind_of_manifest(binding), QUERIES_ROLE):
         binding["subjects"] = stored.get("subjects", [])
@@ -125,9 +134,12 @@ async def keep_query_access(site: InstallationSite, objects: list[Json]) -> list
 
 def describe_missing_query_binding(site: InstallationSite) -> str:
     """Return the warning for a cluster that lacks the ClusterRoleBinding for `kubectl mcs`."""
+    # Repeating the recorded groups has no effect, so the user must first clear that value.
+    reset = f"mcs install {site.context} --set {_QUERY_GROUP}=null && "
+    first = reset if find_value(site.values, _QUERY_GROUP) else ""
     return (
         f"{site.name} has no ClusterRoleBinding {QUERIES_ROLE}, so ordinary users cannot use "
-        f"`kubectl mcs`. To allow a group, run: mcs install {site.context} "
+        f"`kubectl mcs`. To allow a group, run: {first}mcs install {site.context} "
         "--set 'agent.queryGroup={GROUP}'"
     )
 

@@ -140,6 +140,19 @@ async def test_a_deleted_binding_for_queries_stays_deleted(plane, install):
     assert "mcs-queries" not in await plane.kubectl("get", "clusterrolebindings")
 
 
+async def test_repeated_values_do_not_restore_the_binding_for_queries(plane, install):
+    values = "agent.queryGroup={developers}"
+    await install(values=values)
+    await plane.kubectl("delete", "clusterrolebinding/mcs-queries")
+
+    assert "agent.queryGroup=null" in await install(values=values)
+    assert "mcs-queries" not in await plane.kubectl("get", "clusterrolebindings")
+
+    await install(values="agent.queryGroup=null")
+    await install(values=values)
+    assert "mcs-queries" in await plane.kubectl("get", "clusterrolebindings")
+
+
 async def test_the_port_the_proxy_and_a_chosen_host_are_kept(plane, folder, install):
     with pytest.raises(BadSettings, match="no Secret mcs-system/proxy"):
         await install(proxy_secret="proxy")

@@ -69,7 +69,9 @@ def add_values(options: InstallOptions, given: Values) -> InstallOptions:
         parent, flag = values.get(group, {}) if group else values, getattr(options, field)
         if key in parent and (flag is None or flag is False or flag == ()):
             fields[field] = get_value(values, name)
-        parent.pop(key, None)
+        # The groups are also recorded, so that repeating them does not restore revoked access.
+        if field != "query_groups" or flag:
+            parent.pop(key, None)
     agent = values.get("agent", {})
     entries = {
         "labels": _pop_entries(agent, "label", "clusterLabels"),
@@ -97,7 +99,9 @@ def _name_cluster(options: InstallOptions, cluster: str) -> str:
 
 def _pop_entries(agent: dict[str, Any], option: str, group: str) -> list[str]:
     """Remove the labels or the node pools from the agent's values, and format them as flags."""
-    listed = agent.get("options", {}).pop(option, None) or ()
+    listed = agent.get("options", {}).pop(option, ())
+    if listed is None:
+        raise BadSettings(f"agent.options.{option} cannot be null: set agent.{group}.NAME to null")
     entries = {text.partition("=")[0]: text for text in listed}
     for key, value in agent.pop(group, {}).items():
         text = ",".join(value) if isinstance(value, list) else format_value(value)

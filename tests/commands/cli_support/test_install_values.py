@@ -48,6 +48,7 @@ def test_an_invalid_file_is_explained(tmp_path, data, message):
         ("relay.options.clusterDns={dns}", "relay.options.clusterDns: "),
         ("scheduler.policy.score=prefer:a,b", "a comma in a value"),
         ("agent.clusterLabels=null", "set each of its values to null"),
+        ("agent.options.pool=null", "set agent.nodePools.NAME to null"),
         ("agent.cluster=a", "name only the context of that cluster"),
     ],
 )
