@@ -141,7 +141,9 @@ async def _read_usage(
 
     wanted = {field: value for field, value in filters.items() if value}
     report = await history.usage(since, until, by=(*fields, *wanted))
-    rows = [row for row in report.rows if all(getattr(row, key) == wanted[key] for key in wanted)]
+    rows = [
+        row for row in report.all_rows if all(getattr(row, key) == wanted[key] for key in wanted)
+    ]
     if "target" in wanted and not rows:
         require_cluster(await history.at(), wanted["target"])
     return msgspec.structs.replace(report, rows=rows)

@@ -23,17 +23,20 @@ _NS_PER_MS: Final = 1_000_000
 
 
 class UsageReport(msgspec.Struct, frozen=True, kw_only=True):
-    """The resources that pods held in a period, as `mcs usage` reports them.
+    """The resources that pods held in a period.
 
     Attributes:
         checkpoint: The checkpoint of the log at the end, for `mcs verify --expect`.
-        rows: The hours of each group, most cores first.
+        rows: The hours of each group, most cores first. `History.usage` counts only elected pods
+            here, because existing programs rely on that.
+        all_rows: The hours of all pods, whether or not they are elected, as in `mcs usage`.
     """
 
     begin_ns: int
     end_ns: int
     checkpoint: str
     rows: list[UsageHours]
+    all_rows: list[UsageHours] = []
 
 
 def check_grouping(by: Sequence[str]) -> None:
@@ -66,5 +69,6 @@ async def read_usage(
         begin_ns=begin.time_ns,
         end_ns=end.time_ns,
         checkpoint=str(Checkpoint(decided=state.decided, observed=state.observed)),
-        rows=to_usage_hours(held, by),
+        rows=to_usage_hours({key: each for key, each in held.items() if key.is_elected}, by),
+        all_rows=to_usage_hours(held, by),
     )

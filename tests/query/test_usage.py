@@ -31,7 +31,7 @@ CLASS = "deviceclass.resource.kubernetes.io/"
 
 def count_hours(report):
     hours = Counter()
-    for row in report.rows:
+    for row in report.all_rows:
         amounts = {"pods": row.pod_hours, "cpu": row.core_hours, **row.accelerator_hours}
         assert min(amounts.values()) >= 0
         hours.update({(row.source, row.target, name): each for name, each in amounts.items()})
@@ -100,7 +100,7 @@ async def test_the_web_ui_gets_the_same_usage_as_the_command(name):
         await cached.fill_cache()
         for period in itertools.pairwise(["", *await draw_times(history, 2), "2100-01"]):
             report = await history.usage(*period, by=FIELDS)
-            assert (await cached.usage(*period)).rows == report.rows
+            assert (await cached.usage(*period)).rows == report.all_rows
 
 
 async def test_the_part_of_a_period_that_the_log_lacks_is_reported():
@@ -134,7 +134,9 @@ async def test_usage_in_a_period_agrees_with_sql_over_the_parquet_export(tmp_pat
     assert (await asyncio.to_thread(CliRunner().invoke, mcs_group, arguments)).exit_code == 0
     async with open_history(log) as history:
         since, until = await draw_times(history, 2)
-        by_clusters = {(r.source, r.target): r for r in (await history.usage(since, until)).rows}
+        by_clusters = {
+            (r.source, r.target): r for r in (await history.usage(since, until)).all_rows
+        }
 
     query = f"""
         WITH ends AS (
