@@ -64,6 +64,7 @@ async def run_web_ui(
         "line": backend.timeline,
         "pod": backend.explain_pod,
         "pods": backend.tables.list_pods,
+        "other-pods": backend.tables.list_other_pods,
         "nodes": backend.tables.list_nodes,
         "claims": backend.tables.list_claims,
         "version": _get_version,

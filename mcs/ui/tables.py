@@ -31,7 +31,7 @@ _Status = TypeVar("_Status", bound=StrEnum)
 
 
 class TableHandlers:
-    """The handlers of `api/pods`, `api/nodes` and `api/claims`."""
+    """The handlers of `api/pods`, `api/other-pods`, `api/nodes` and `api/claims`."""
 
     def __init__(
         self, get_history: Callable[[], Awaitable[CachedHistory]], current: CurrentViewBuilder
@@ -59,6 +59,12 @@ class TableHandlers:
         at = query.get("at", "")
         table = await (self._get_past_table(at) if at else self._get_current_table())
         return msgspec.json.encode(table.read_page(wanted, page, by_workload=by_workload))
+
+    async def list_other_pods(self, query: Mapping[str, str]) -> bytes:
+        """Return the pods that are not elected on a `node` of a `cluster`, at the time `at`."""
+        cluster, node, at = (query.get(name, "") for name in ("cluster", "node", "at"))
+        pods = await (await self._get_history()).list_other_pods(cluster, node, at)
+        return msgspec.json.encode({"pods": pods})
 
     async def list_nodes(self, query: Mapping[str, str]) -> bytes:
         """Return a page of the nodes at the point in time `at`."""

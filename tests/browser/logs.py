@@ -9,13 +9,16 @@ from typing import NamedTuple
 
 import msgspec
 
-from mcs.events.decisions import PodPlaced
+from mcs.events.constraints import Constraints
+from mcs.events.decisions import DEFAULT_POLICY, PodPlaced
 from mcs.events.observations import DelegateGone, End, Phase, PodObserved, ProxyGone, ProxyObserved
 from tests.log_builder import GIB, World, delegate, namespace, node
 
 GPU = "nvidia.com/gpu"
 AMD_GPU = "amd.com/gpu"
 MIG = "nvidia.com/mig-1g.10gb"
+MODEL_LABEL = "nvidia.com/gpu.product"
+A100, H100, L4 = "NVIDIA-A100-SXM4-80GB", "NVIDIA-H100-80GB-HBM3", "NVIDIA-L4"
 NAMESPACES = ("analytics", "ci", "ml-prod", "ml-research", "web")
 # Kubernetes uses these characters for the random end of a generated name.
 _SUFFIX_CHARACTERS = "bcdfghjklmnpqrstvwxz2456789"
@@ -30,6 +33,8 @@ class Workload(NamedTuple):
     memory_gib: int
     accelerators: dict[str, int] = {}
     minutes: int = 10_000
+    model: str = ""
+    container: dict[str, object] = {"ready": True, "state": {"running": {}}}
 
 
 WEB = Workload("web", "Deployment/storefront", 2, 4)
@@ -45,12 +50,13 @@ RENDERING = Workload("analytics", "Job/render", 8, 32, {AMD_GPU: 2})
 class Federation:
     """A simulated federation whose agents start every placed pod, and end it after its duration."""
 
-    def __init__(self):
-        self.world = World()
+    def __init__(self, policy=None):
+        self.world = World(policy)
         self.reporting = []
         self._random = random.Random(1)
         self._minute = 0
         self._durations = {}
+        self._containers = {}
         self._running = []
 
     def join(self, cluster, prefix, count, cores, memory_gib, accelerators=None, region="eu-west"):
@@ -72,14 +78,22 @@ class Federation:
         self.world.join(cluster, *events)
         self.reporting.append(cluster)
 
+    def add_gpu_nodes(self, cluster, names, model, gpus):
+        """Add a pool of nodes that have the same GPU model."""
+        size = {"cpu": gpus * 12_000, "memory": gpus * 128 * GIB, "more": {GPU: gpus}}
+        fields = {"labels": {MODEL_LABEL: model}, "pool": model.split("-")[1].lower()}
+        self.world.capacity(cluster, *(node(name, **size, **fields) for name in names))
+
     def submit(self, source, workload, count=1, *, name=None):
         """Create pods of a workload. They get generated names, unless `name` is given."""
         created = datetime.fromtimestamp(self.world.now_ns // 10**9, UTC)
         requests = {"cpu": workload.cores * 1000, "memory": workload.memory_gib * GIB}
+        selector = {MODEL_LABEL: workload.model} if workload.model else {}
         proxies = []
         for _ in range(count):
             suffix = "".join(self._random.choices(_SUFFIX_CHARACTERS, k=5))
             self._durations[suffix] = workload.minutes * self._random.uniform(0.7, 1.3)
+            self._containers[suffix] = workload.container
             proxies.append(
                 ProxyObserved(
                     uid=suffix,
@@ -88,6 +102,7 @@ class Federation:
                     created=created.strftime("%Y-%m-%dT%H:%M:%SZ"),
                     digest="d1",
                     requests={**requests, **workload.accelerators},
+                    constraints=Constraints(selector=selector),
                     workload=workload.name,
                     user=f"system:serviceaccount:{workload.namespace}:deployer",
                 )
@@ -108,12 +123,19 @@ class Federation:
             self._minute += 1
 
     def _start(self, placed):
+        container = self._containers[placed.uid]
+        status = {
+            "phase": "Running",
+            "conditions": [{"type": "Ready", "status": str(container["ready"])}],
+            "containerStatuses": [{"name": "main", **container}],
+        }
         running = delegate(
             placed.placement,
             name=placed.delegate,
             node=placed.node,
             phase=Phase.RUNNING,
             requests=placed.requests,
+            status=msgspec.Raw(msgspec.json.encode(status)),
         )
         running = msgspec.structs.replace(running, namespace=placed.namespace)
         self.world.delegates(placed.target, placed.source, running)
@@ -160,6 +182,48 @@ def build_gpu_world():
             federation.reporting.remove("gke-europe-west4")
         federation.run()
     return federation.world
+
+
+def build_mixed_federation(start_ns=None):
+    """Simulate two hours of three clusters with mixed GPU models, under the default policy.
+
+    At the end, a Pending pod has reserved an H100 node. One team's pod is not elected.
+    """
+    federation, source, gke = Federation(DEFAULT_POLICY), "eks-us-east-1", "gke-europe-west4"
+    federation.world.now_ns = start_ns or federation.world.now_ns
+    federation.join(source, "ip-10-0-12", 8, 32, 128, region="us-east")
+    federation.join(gke, "gke-prod-default-8f3a21bc", 4, 32, 128)
+    federation.join("onprem-fra", "fra-rack2", 6, 32, 256)
+    for pool, model, gpus in ("h100-a41f03be", H100, 8), ("l4-5d1c9a7e", L4, 4):
+        names = [f"gke-prod-{pool}-{suffix}" for suffix in ("7kqz", "b2xn", "m9wd", "t4hc")]
+        federation.add_gpu_nodes(gke, names, model, gpus)
+    federation.add_gpu_nodes("onprem-fra", [f"dgx-0{n}" for n in range(1, 7)], A100, 8)
+    requests = {"cpu": 32_000, "memory": 256 * GIB, GPU: 8}
+    speech = PodObserved(
+        uid="asr", namespace="speech", name="asr-0", node="dgx-01", requests=requests
+    )
+    federation.world.capacity("onprem-fra", speech)
+    federation.submit(source, WEB, 24)
+    federation.submit(source, NOTEBOOK._replace(model=A100), 21)
+    federation.submit(source, TRAINING._replace(name="Job/pretrain", model=H100), 3)
+    federation.run()
+    tuning = INFERENCE._replace(name="Job/finetune", model=H100, minutes=300)
+    federation.submit(source, tuning)
+    federation.submit(source, tuning._replace(minutes=90), 3)
+    for minute in range(119):
+        federation.submit(source, CI_RUNNER, 1 + minute // 4 % 4)
+        if minute % 4 == 0:
+            federation.submit(source, INFERENCE._replace(model=L4))
+        if minute % 35 == 8:
+            federation.submit(source, SPARK, 24)
+        if minute == 75:
+            federation.submit(
+                source,
+                TRAINING._replace(name="Job/train-on-h100", model=H100),
+                name="train-on-h100-0",
+            )
+        federation.run()
+    return federation
 
 
 def build_hundred_clusters():

@@ -104,34 +104,34 @@ async def shown(address, **settings):
                 else None
             ),
         )
-        await _load(page, address, errors)
+        await load_page(page, address)
         yield page
-        assert errors == []
+        # The web UI repeats a request that Chromium aborted (see `load_page`).
+        assert [error for error in errors if NETWORK_CHANGED not in error] == []
 
 
 async def open_tab(page, address):
     """Load an address in a second tab of the same browser context, and return that tab."""
     tab = await page.context.new_page()
-    await _load(tab, address, [])
+    await load_page(tab, address)
     return tab
 
 
-async def _load(page, address, errors):
-    """Load the web UI, and load it again if Chromium aborted the attempt.
+async def load_page(page, address=None, until="main h1"):
+    """Load or reload the web UI until an element is visible, and retry aborted attempts.
 
     Chromium aborts its pending connections, even those to loopback, whenever the host gains or
     loses an IP address. That happens when a test in another process starts a cluster.
     """
-    aborted = []
+    aborted, address = [], address or page.url
     page.on("requestfailed", lambda request: aborted.append(request.failure))
 
     async def is_loaded_or_aborted():
-        return NETWORK_CHANGED in aborted or await page.locator("main h1").is_visible()
+        return NETWORK_CHANGED in aborted or await page.locator(until).first.is_visible()
 
     async def attempt():
         aborted.clear()
         await page.goto("about:blank")
-        errors.clear()
         try:
             await page.goto(address)
         except BrowserError as error:
@@ -179,8 +179,8 @@ async def wait_until_loaded(page):
     await page.locator(".loading, [aria-busy=true]").first.wait_for(state="detached")
 
 
-async def exported(world, folder):
+async def exported(world, folder, **options):
     """Export the log of a `World`, and return the folder for `--log`."""
     with open_archive(folder, SystemClock()) as archive:
-        await copy_log_to_archive(WorldLog(world).connection, archive)
+        await copy_log_to_archive(WorldLog(world, **options).connection, archive)
     return str(folder)

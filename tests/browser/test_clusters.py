@@ -7,7 +7,7 @@ import pytest
 from playwright.async_api import expect
 
 from tests.browser.logs import CI_RUNNER, GPU, Federation
-from tests.browser.pages import exported, find_row, open_link, read_cells, served, shown
+from tests.browser.pages import exported, find_row, load_page, open_link, read_cells, served, shown
 
 pytestmark = pytest.mark.browser
 
@@ -26,8 +26,8 @@ async def test_clicking_a_cluster_and_then_a_node_shows_the_pods_of_that_node(hu
         await page.get_by_role("searchbox", name="Filter nodes").fill("node-99")
         await find_row(page, "Nodes", "node-99").get_by_role("link").click()
 
-        other_pods = await read_cells(find_row(page, "Pods on this node", "other pod"))
-        assert other_pods == ["1 other pod, not placed by mcs", "", "", "0.5", "1 GiB", ""]
+        other_pods = await read_cells(find_row(page, "Pods that are not elected", ""))
+        assert other_pods == [f"monitor-{cluster}-node-99", "kube-system", "0.5", "1 GiB"]
         assert await page.title() == f"{cluster}-node-99 · {cluster} · Clusters · mcs"
 
 
@@ -100,7 +100,7 @@ async def test_the_page_selects_the_scarcest_resource_after_the_log_is_read_or_a
             "a GPU cluster joins": [format_update(["cpu", "memory"]), format_update(gpu_first)],
             "the load changes": [format_update(gpu_first), format_update(cpu_first)],
         }.items():
-            await page.reload()
+            await load_page(page)
             await expect(totals).to_contain_text("7,777")
             assert "GPU" in await totals.get_by_role("button", pressed=True).inner_text(), case
 

@@ -3,7 +3,7 @@
 import pytest
 from playwright.async_api import expect
 
-from tests.browser.pages import find_row, open_link, open_tab, shown, wait_until_loaded
+from tests.browser.pages import find_row, load_page, open_link, open_tab, shown, wait_until_loaded
 
 pytestmark = pytest.mark.browser
 
@@ -45,7 +45,7 @@ async def test_every_view_has_a_link_and_loads_nothing_from_other_hosts(gpu_ui):
     async with shown(gpu_ui) as page:
         requested = []
         page.on("request", lambda request: requested.append(request.url))
-        await page.reload()
+        await load_page(page)
         heading, navigation = page.get_by_role("heading", level=1), page.get_by_label("Main")
         titles = ["Pods", "Clusters", "Usage", "Planning", "Overview"]
         for title in titles:

@@ -18,6 +18,7 @@ from tests.browser.pages import (
     MCS,
     exported,
     find_row,
+    load_page,
     open_link,
     open_page,
     running_demo,
@@ -105,7 +106,7 @@ async def test_the_web_ui_fits_a_narrow_window_in_both_themes(demo, colors):
 
         # The switch overrides the system's theme, also after a reload.
         await page.get_by_role("button", name="Switch to the").click()
-        await page.reload()
+        await load_page(page)
         await page.get_by_role("heading", name="Overview").wait_for()
         back = await page.evaluate("getComputedStyle(document.body).backgroundColor")
         assert is_light(back) == (colors == "dark")
@@ -154,7 +155,7 @@ async def test_the_web_ui_does_not_claim_to_be_live_after_its_server_has_stopped
         async with open_page() as page:
             header = page.get_by_role("banner")
             with served("--demo-dir", str(tmp_path)) as address:
-                await page.goto(address)
+                await load_page(page, address)
                 await header.get_by_text("Live", exact=True).wait_for()
                 await page.get_by_role("region", name="Totals").wait_for()
             running.terminate()

@@ -3,7 +3,7 @@
 import pytest
 from playwright.async_api import expect
 
-from tests.browser.pages import find_row, open_link, read_cells, shown, wait_until_loaded
+from tests.browser.pages import find_row, load_page, open_link, read_cells, shown, wait_until_loaded
 
 pytestmark = pytest.mark.browser
 
@@ -56,7 +56,7 @@ async def test_clicking_a_workload_shows_its_pods(gpu_ui):
         pods = find_row(page, "Pods", "notebook-")
         await page.get_by_role("button", name="notebook StatefulSet · 14 pods").click()
         await expect(pods).to_have_count(10)
-        await page.reload()
+        await load_page(page)
         await page.get_by_role("link", name="Show all 14 pods").click()
         await expect(pods).to_have_count(14)
         await expect(find_row(page, "Pods", "")).to_have_count(14)

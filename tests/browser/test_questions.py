@@ -27,10 +27,12 @@ async def test_searching_for_a_pod_shows_its_cluster_and_node(gpu_ui):
         await page.keyboard.press("Enter")
 
         await expect(page.get_by_role("complementary")).to_contain_text(pod.name)
-        assert (await read_cells(find_row(page, "Pods", pod.name)))[:7] == [
+        assert (await read_cells(find_row(page, "Pods", pod.name)))[:9] == [
             pod.name,
             "ml-prod from eks-us-east-1",
+            "1/1",
             "Running",
+            "0",
             f"{pod.cluster} {pod.node}",
             "4",
             "16 GiB",
@@ -45,10 +47,12 @@ async def test_the_overview_and_the_search_show_why_a_job_is_pending(gpu_ui):
 
         await search_for(page, "train-llm")
 
-        assert (await read_cells(find_row(page, "Pods", "train-llm")))[:4] == [
+        assert (await read_cells(find_row(page, "Pods", "train-llm")))[:6] == [
             "train-llm Job · 12 pods",
             "ml-research from onprem-fra",
+            "\N{EN DASH}",
             "12 Pending",
+            "0",
             reason,
         ]
 
@@ -83,11 +87,11 @@ async def test_the_page_of_a_node_can_show_the_pods_that_ran_ten_minutes_ago(tmp
         async with shown(address) as page:
             await search_for(page, "l4-01")
             names = page.get_by_role("table", name="Pods on this node").locator("td:first-child")
-            await expect(names).to_have_text(["later", "1 other pod, not placed by mcs"])
+            await expect(names).to_have_text(["later"])
 
             await page.get_by_role("button", name="10 min ago").click()
 
-            await expect(names).to_have_text(["earlier", "1 other pod, not placed by mcs"])
+            await expect(names).to_have_text(["earlier"])
             await expect(page.get_by_role("region", name="Capacity")).to_contain_text(
                 "NVIDIA GPU free 2 of 4"
             )
@@ -107,7 +111,7 @@ async def test_the_usage_page_sorts_namespaces_by_their_gpu_hours_in_the_chosen_
             await page.get_by_role("link", name="Usage").click()
             table = "Usage in the period"
             teams = find_row(page, table, "").locator("td:first-child")
-            await expect(teams).to_have_text(["ml-prod", "ml-research"])
+            await expect(teams).to_have_text(["ml-prod", "ml-research", "kube-system"])
 
             for label, time in ("From", "2023-11-14 22:35"), ("To", "2023-11-14 22:45"):
                 field = page.get_by_role("textbox", name=label, exact=True)
@@ -115,5 +119,5 @@ async def test_the_usage_page_sorts_namespaces_by_their_gpu_hours_in_the_chosen_
                 await field.press("Enter")
 
             hours = find_row(page, table, "").locator("[data-label='NVIDIA GPU hours']")
-            await expect(hours).to_have_text(["0.50", "0.33"])
-            await expect(teams).to_have_text(["ml-research", "ml-prod"])
+            await expect(hours).to_have_text(["0.50", "0.33", "0.00"])
+            await expect(teams).to_have_text(["ml-research", "ml-prod", "kube-system"])

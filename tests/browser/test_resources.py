@@ -5,7 +5,7 @@ import json
 import pytest
 from playwright.async_api import expect
 
-from tests.browser.pages import shown
+from tests.browser.pages import load_page, shown
 
 pytestmark = pytest.mark.browser
 
@@ -28,7 +28,7 @@ async def test_the_overview_selects_the_scarcest_resource_once_the_log_is_fully_
             lambda route: route.fulfill(body=stream, content_type="text/event-stream"),
         )
 
-        await page.reload()
+        await load_page(page)
 
         selected = page.get_by_role("region", name="Totals").get_by_role("button", pressed=True)
         await expect(selected).to_contain_text("NVIDIA GPU")

@@ -12,6 +12,7 @@ from tests.browser.pages import (
     exported,
     find_cut_off_content,
     find_row,
+    load_page,
     open_page,
     open_tab,
     read_cells,
@@ -204,7 +205,7 @@ async def test_the_web_ui_shows_a_notice_while_its_server_is_busy(address):
         await result.get_by_text(busy_text, exact=True).wait_for()
 
         await page.route("**/api/live", refuse)
-        await page.reload()
+        await load_page(page, until=f"text={busy_text}")
         notice = page.get_by_role("status").filter(has_text=busy_text)
         await notice.wait_for()
         await page.unroute("**/api/live")

@@ -8,12 +8,12 @@ from tests.support.clocks import LeapingClock
 class WorldLog:
     """The messages of a `World`. Each cycle is stored shortly after its last observation."""
 
-    def __init__(self, world):
+    def __init__(self, world, start_ns=1_700_000_000_000_000_000):
         self.broker = MemoryBroker(LeapingClock())
         self.connection = self.broker.connect()
         for _, subject, time_ns, data in world.observations:
             self.broker.streams[Stream.OBSERVATIONS].add(subject, data, time_ns)
-        time_ns = 1_700_000_000_000_000_000
+        time_ns = start_ns
         for _, subject, data, frame in world.decisions:
             if frame.based_on:
                 time_ns = world.observations[frame.based_on - 1][2] + 200_000

@@ -44,6 +44,18 @@ export function formatTimestamp(ms) {
   return `${date} ${clock}${formatOffset(getZoneOffsetMinutes(ms))}`;
 }
 
+// Convert the times in a text from the server, which are in UTC, to the chosen time zone.
+export function localizeTimes(text) {
+  return text.replace(
+    /(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d(?::\d\d)?)(?:\.\d+)?(?: UTC|Z)\b/g,
+    (original, date, clock) => {
+      const ms = Date.parse(`${date}T${clock}Z`);
+      // The text can quote a container's message, whose time need not be valid.
+      return Number.isNaN(ms) ? original : formatTimestamp(ms);
+    },
+  );
+}
+
 export function formatDuration(ms) {
   const seconds = Math.round(ms / 1000);
   if (seconds < 120) return `${seconds} s`;

@@ -16,7 +16,8 @@ const TERMS = [
   ["Source", "The cluster in which a pod was created."],
   ["Cluster", "The cluster in which a pod runs."],
   ["Free", "The capacity that new pods can request. It is based on requests, not on actual load."],
-  ["Other pods", "Pods that mcs did not place. The web UI shows only their total requests."],
+  ["Reserved", "Idle capacity that mcs keeps for a large Pending pod or gang. It is not free."],
+  ["Elected pods", "Pods that mcs schedules. Other pods appear only in Usage and on their node."],
 ];
 const SHORTCUTS = [
   ["/", "Search for a pod, node or cluster."],

@@ -1,11 +1,11 @@
 // The search in the header, which suggests pods, nodes and clusters while the user types.
 import { html, nothing } from "../lit-html.js";
 import { renderIcon } from "../components/icons.js";
-import { renderStatus } from "../components/status.js";
+import { renderPodStatus, renderStatus } from "../components/status.js";
 import { createLookup } from "../core/api.js";
 import { afterRedraw, redraw } from "../core/redraw.js";
 import {
-  followLink, getPodKey, linkToCluster, linkToNode, linkToPods,
+  followLink, getPodKey, linkToCluster, linkToNode, linkToPods, linkToView,
 } from "../core/router.js";
 import { getRevision, getTimeParameters } from "../core/selected-time.js";
 import { formatCount } from "../format/amounts.js";
@@ -39,18 +39,35 @@ function open(href) {
   followLink(href);
 }
 
-const suggestCluster = ({ name, row }) => (
-  { kind: "Cluster", name, status: row.status, href: linkToCluster(name) }
+// Describe the free accelerators of a cluster or node, such as "5 of 8 Tesla-T4 free".
+const describeModels = ({ accelerators }) => accelerators.map(
+  ({ model, available, allocatable }) => `${available} of ${allocatable} ${model} free`,
 );
 
-const suggestNode = ({ cluster, name, status }) => (
-  { kind: "Node", name, status, detail: cluster, href: linkToNode(cluster, name) }
+const suggestCluster = ({ name, row }) => ({
+  kind: "Cluster",
+  name,
+  badge: renderStatus(row.status),
+  detail: describeModels(row).join(" · "),
+  href: linkToCluster(name),
+});
+
+const suggestNode = (node) => ({
+  kind: "Node",
+  name: node.name,
+  badge: renderStatus(node.status),
+  detail: [node.cluster, ...describeModels(node)].join(" · "),
+  href: linkToNode(node.cluster, node.name),
+});
+
+const findModel = ({ accelerators }, text) => accelerators.find(
+  ({ model, resource }) => model !== resource && model.toLowerCase().includes(text.toLowerCase()),
 );
 
 const suggestPod = (pod) => ({
   kind: "Pod",
   name: pod.name,
-  status: pod.status,
+  badge: renderPodStatus(pod),
   detail: [pod.namespace, pod.cluster, pod.node].filter(Boolean).join(" · "),
   href: linkToPods({ search: pod.name, pod: getPodKey(pod) }),
 });
@@ -58,8 +75,12 @@ const suggestPod = (pod) => ({
 function findSuggestions(text, snapshot) {
   const parameters = { search: text, ...getTimeParameters() };
   const pods = lookUpPods({ ...parameters, limit: MAX_PODS }, getRevision());
-  const nodes = lookUpNodes({ ...parameters, limit: MAX_NODES }, getRevision());
-  const clusters = snapshot.clusters.filter(({ name }) => name.includes(text.toLowerCase()));
+  // Someone who searches for a model wants the nodes on which that model is free.
+  const resource = findModel(snapshot, text)?.resource;
+  const sort = resource && `-${resource}`;
+  const nodes = lookUpNodes({ ...parameters, sort, limit: MAX_NODES }, getRevision());
+  const clusters = snapshot.clusters
+    .filter(({ name, row }) => name.includes(text.toLowerCase()) || findModel(row, text));
   const suggestions = [
     ...clusters.slice(0, MAX_CLUSTERS).map(suggestCluster),
     ...(nodes.data?.nodes ?? []).map(suggestNode),
@@ -74,11 +95,13 @@ function findSuggestions(text, snapshot) {
 }
 
 // Return the link that Enter opens if no suggestion is selected. A name that identifies one object
-// leads to that object, and any other text leads to the list of matching pods.
-function chooseDestination(text, suggestions) {
+// leads to that object, a GPU model to the clusters that have it, and any other text to the list of
+// matching pods.
+function chooseDestination(text, suggestions, snapshot) {
   const exactMatches = suggestions.filter(({ name }) => name === text);
   const candidates = exactMatches.length ? exactMatches : suggestions;
-  return candidates.length === 1 ? candidates[0].href : linkToPods({ search: text });
+  if (candidates.length === 1) return candidates[0].href;
+  return linkToView(findModel(snapshot, text) ? "clusters" : "pods", { search: text });
 }
 
 function handleKey(event, suggestions) {
@@ -100,14 +123,14 @@ function handleKey(event, suggestions) {
   event.preventDefault();
 }
 
-const renderSuggestion = ({ kind, name, status, detail, href }, index) => html`
+const renderSuggestion = ({ kind, name, badge, detail, href }, index) => html`
   <li role="option" id="suggestion-${index}" aria-selected=${index === search.activeIndex}
     @click=${() => open(href)}>
     <span class="suggestion-kind">${kind}</span>
     <span class="suggestion-name">
       <bdi>${name}</bdi>${detail ? html`<bdi class="muted small">${detail}</bdi>` : nothing}
     </span>
-    ${status ? renderStatus(status) : nothing}
+    ${badge ?? nothing}
   </li>`;
 
 function renderSuggestions({ suggestions, isCurrent, error }) {
@@ -126,7 +149,7 @@ export function renderSearch(snapshot) {
   const result = search.isOpen && text && snapshot ? findSuggestions(text, snapshot) : null;
   if (search.isSubmitted && result?.isCurrent) {
     search.isSubmitted = false;
-    afterRedraw(() => open(chooseDestination(text, result.suggestions)));
+    afterRedraw(() => open(chooseDestination(text, result.suggestions, snapshot)));
   }
   const handleInput = ({ target }) => {
     update({ text: target.value, isOpen: true, activeIndex: -1, isSubmitted: false });

@@ -1,7 +1,8 @@
 // The Overview, which shows the free capacity, the pending pods and the recent events.
 import { html, nothing } from "../lit-html.js";
+import { splitByModel } from "../components/meter.js";
 import { renderNotice, renderPageHeader, renderStat } from "../components/page.js";
-import { renderResourceStat } from "../components/resource-stat.js";
+import { renderResourceStats } from "../components/resource-stat.js";
 import { renderStatus } from "../components/status.js";
 import { getSelectedResource, listResources } from "../core/resources.js";
 import { linkToPods, linkToView } from "../core/router.js";
@@ -22,14 +23,15 @@ function renderStatusCounts(counts, statuses) {
   </span>`;
 }
 
-function renderRunningStat({ statuses, clusters }) {
+function renderRunningStat({ statuses, unhealthy, clusters }) {
+  const problems = [...Object.keys(unhealthy), "Starting", "Unknown", "Failed"];
   const targetCount = clusters.filter(({ row }) => row.pods).length;
   const targets = statuses.Running ? `in ${formatCount(targetCount, "cluster")}` : "";
   return renderStat({
     label: "Running pods",
-    tone: "good",
+    tone: Object.keys(unhealthy).length ? "bad" : "good",
     value: formatNumber(statuses.Running ?? 0),
-    detail: renderStatusCounts(statuses, ["Starting", "Unknown", "Failed"]) ?? targets,
+    detail: renderStatusCounts({ ...unhealthy, ...statuses }, [...new Set(problems)]) ?? targets,
     href: linkToPods({ status: "Running" }),
   });
 }
@@ -61,14 +63,16 @@ function renderClustersStat({ clusters }) {
 
 function renderTotals(snapshot, selected) {
   const summaries = new Map(snapshot.resources.map((summary) => [summary.name, summary]));
-  const resources = listResources(snapshot);
+  const stats = listResources(snapshot).flatMap((name) => {
+    const { free, idle_reserved: reserved, ...rest } = summaries.get(name);
+    const total = { ...rest, free: free - reserved, reserved };
+    return renderResourceStats(name, splitByModel(name, snapshot, total), selected);
+  });
   return html`<section class="totals" aria-label="Totals">
     <div class="stats counts">
       ${renderRunningStat(snapshot)}${renderPendingStat(snapshot)}${renderClustersStat(snapshot)}
     </div>
-    <div class="stats resources" .style=${`--count:${resources.length}`}>
-      ${resources.map((name) => renderResourceStat(name, summaries.get(name), selected))}
-    </div>
+    <div class="stats resources" .style=${`--count:${stats.length}`}>${stats}</div>
   </section>`;
 }
 

@@ -2,7 +2,7 @@
 import { html, nothing } from "../lit-html.js";
 import { renderIcon } from "../components/icons.js";
 import { renderError, renderFacts, renderLoading } from "../components/page.js";
-import { getTone, renderStatus } from "../components/status.js";
+import { getPodTone, renderPodStatus, renderStatus } from "../components/status.js";
 import { createLookup } from "../core/api.js";
 import { getLogEnd } from "../core/live.js";
 import { redraw } from "../core/redraw.js";
@@ -10,7 +10,7 @@ import { linkToCluster, linkToNode, linkToPods, linkToView } from "../core/route
 import { explainSelectedPod, listPodEvents } from "../core/selected-pod.js";
 import { getSelectedTime, getTimeParameters, linkToTime } from "../core/selected-time.js";
 import { formatRequests } from "../format/amounts.js";
-import { formatAge, formatTime, formatTimestamp } from "../format/times.js";
+import { formatAge, formatTime, formatTimestamp, localizeTimes } from "../format/times.js";
 import { renderPodEvents, renderVerdicts } from "./pod-details/evidence.js";
 
 // Only valid Kubernetes names are put into a command that the user may copy to a shell.
@@ -26,7 +26,7 @@ let copiedCommand = "";
 // Render a sentence from the server, in which backticks enclose commands.
 function renderSentence(text) {
   return text.split(/`([^`]+)`/)
-    .map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
+    .map((part, index) => (index % 2 ? html`<code>${part}</code>` : localizeTimes(part)));
 }
 
 // Return the expected start of a pod that is pending in the present, or "".
@@ -40,9 +40,9 @@ function describeForecast({ uid, verdicts, answer }) {
 }
 
 function renderAnswer(explanation) {
-  const { status, summary, details } = explanation.answer;
+  const { summary, details } = explanation.answer;
   const sentences = [...details, describeForecast(explanation)].filter(Boolean);
-  return html`<div class="answer tone-${getTone(status)}">
+  return html`<div class="answer tone-${getPodTone(explanation.answer)}">
     <p class="answer-summary">${renderSentence(summary)}</p>
     ${sentences.map((sentence) => html`<p>${renderSentence(sentence)}</p>`)}
   </div>`;
@@ -61,6 +61,7 @@ function renderPodFacts({ answer, time }) {
     ["Cluster", renderLink(cluster, linkToCluster(cluster))],
     ["Node", renderLink(node, linkToNode(cluster, node))],
     ["Requests", formatRequests(answer.requests) || "None"],
+    ["Restarts", answer.restarts || null],
     ["Claims", answer.claims.length ? answer.claims.map(renderClaim) : null],
     ["Workload", renderLink(workload, linkToPods({ source, namespace, workload }))],
     ["Namespace", renderLink(namespace, linkToPods({ source, namespace }))],
@@ -129,11 +130,11 @@ function renderExplanation({ explanation, error, hasEvidence }, events) {
 
 export function renderPodDetails(pod) {
   const [lookup, events] = [explainSelectedPod(), listPodEvents()];
-  const status = lookup.explanation?.answer.status;
+  const answer = lookup.explanation?.answer;
   return html`<div class="pod-details stack">
     <div class="pod-heading">
       <p class="muted small">Pod in <bdi>${pod.namespace}</bdi></p>
-      <div class="page-title"><h2>${pod.name}</h2>${status ? renderStatus(status) : nothing}</div>
+      <div class="page-title"><h2>${pod.name}</h2>${answer ? renderPodStatus(answer) : nothing}</div>
     </div>
     ${renderExplanation(lookup, events)}
     ${events.length ? [renderPodEvents(pod, events), renderLogsCommand(pod)] : nothing}

@@ -28,12 +28,13 @@ function renderNoPods() {
   }
   return renderEmpty("No pods match at this time", html`
     <button type="button" class="link" @click=${clearFilters}>Clear the filters</button>, or select
-    an earlier time on the timeline to find a pod that has been deleted.`);
+    an earlier time on the timeline to find a pod that has been deleted. Pods that are not elected
+    appear only on the page of their node.`);
 }
 
 function renderPodTable(snapshot, data, { group, sort, offset, limit, ...filters }) {
-  const { name, namespace, status, placement, age } = createPodColumns(data.time_ms);
-  const columns = [name, namespace, status, placement, ...createRequestColumns(snapshot), age];
+  const { age, ...others } = createPodColumns(data.time_ms);
+  const columns = [...Object.values(others), ...createRequestColumns(snapshot), age];
   return html`
     ${renderTable({
       label: "Pods",
@@ -57,7 +58,7 @@ function renderResults(snapshot, { data, error, isCurrent, parameters }) {
 
 function describeResults({ data, parameters }) {
   if (!data) return "The pods that mcs schedules";
-  const pods = formatCount(data.total, hasFilters() ? "matching pod" : "pod");
+  const pods = formatCount(data.total, hasFilters() ? "matching pod" : "elected pod");
   if (!parameters.group || !data.total) return pods;
   return `${pods} in ${formatCount(data.count, "workload")}`;
 }

@@ -12,10 +12,12 @@ import { redraw } from "../core/redraw.js";
 import { getSelectedResource } from "../core/resources.js";
 import { navigate, route } from "../core/router.js";
 import { getRevision, getTimeParameters } from "../core/selected-time.js";
-import { formatPercent, sum } from "../format/amounts.js";
+import { formatNumber, formatPercent, sum } from "../format/amounts.js";
 import { formatDate, formatDuration, formatTime } from "../format/times.js";
-import { listHourMeasures, listRequestMeasures } from "./usage/measures.js";
-import { GROUPINGS, nameGroup, renderUsageTable } from "./usage/table.js";
+import { listHourMeasures, listModelMeasures, listRequestMeasures } from "./usage/measures.js";
+import {
+  createElectedColumn, FIRST_PAGES, GROUPINGS, nameGroup, renderUsageTable,
+} from "./usage/table.js";
 
 // The link parameters that limit the rows, and the fields of a row with which they are compared.
 const FILTERS = { namespace: "namespace", source: "source", cluster: "target" };
@@ -54,7 +56,7 @@ async function downloadCsv(period) {
 
 const renderFilter = (name) => html`
   <button type="button" class="button" aria-label="Remove the ${name} filter"
-    @click=${() => navigate({ [name]: null, page: null, requests_page: null })}>
+    @click=${() => navigate({ [name]: null, ...FIRST_PAGES })}>
     <span class="muted">${name}</span><bdi>${route[name]}</bdi>${renderIcon("close")}
   </button>`;
 
@@ -66,7 +68,7 @@ const renderControls = (period) => html`<div class="card report-controls">
       label: "Group by",
       options: [...GROUPINGS].map(([name, { label }]) => [name, label]),
       selected: getGroupingName(),
-      onSelect: (name) => navigate({ by: name, page: null, requests_page: null }),
+      onSelect: (name) => navigate({ by: name, ...FIRST_PAGES }),
     })}
   </div>
   ${listActiveFilters().map(renderFilter)}
@@ -98,6 +100,18 @@ function describePeriod({ from, to, isPartial }) {
   return `${times} (${formatDuration(to - from)})${coverage}`;
 }
 
+function renderModels({ title, rows, field, format, pageParameter }) {
+  const measures = listModelMeasures(rows, field, format);
+  if (!measures.length) return nothing;
+  const users = rows.filter((row) => measures.some(({ read }) => read(row)));
+  const by = getGroupingName();
+  const body = renderUsageTable({ label: title, rows: users, measures, by, pageParameter });
+  return renderCard({ title, body, flush: true });
+}
+
+const ELECTED_NOTE = html`<p class="card-footer muted small">
+  Elected is the part of the GPU hours, or else CPU hours, that mcs scheduled.</p>`;
+
 function renderHours(period, scarcest) {
   if (period.problem) return nothing;
   const lookup = lookUpHours({ ...period.parameters, by: getGroupFields() }, period.revision);
@@ -105,7 +119,11 @@ function renderHours(period, scarcest) {
   const [title, rows] = ["Usage in the period", readRows(lookup)];
   if (!rows) return renderCard({ title, body: renderLoading() });
   const measures = listHourMeasures(rows, scarcest);
-  const table = renderUsageTable({ label: title, rows, measures, by: getGroupingName() });
+  const hasOtherPods = rows.some((row) => row.elected_pod_hours < row.pod_hours);
+  const extraColumns = hasOtherPods ? [createElectedColumn(rows)] : [];
+  const table = html`
+    ${renderUsageTable({ label: title, rows, measures, by: getGroupingName(), extraColumns })}
+    ${hasOtherPods ? ELECTED_NOTE : nothing}`;
   return html`<div class="stack" aria-busy=${!lookup.isCurrent}>
     ${rows.length ? renderTotals(rows, measures) : nothing}
     ${renderCard({
@@ -113,6 +131,9 @@ function renderHours(period, scarcest) {
       actions: html`<span class="muted small">${describePeriod(period)}</span>`,
       body: rows.length ? table : renderEmpty("No pods ran in this period"),
       flush: true,
+    })}
+    ${renderModels({
+      title: "GPU hours by model", rows, field: "gpu_model_hours", pageParameter: "models_page",
     })}
   </div>`;
 }
@@ -130,7 +151,14 @@ function renderRequests(snapshot, scarcest) {
   };
   const time = formatTime(snapshot.time_ms, getLogEnd());
   const actions = html`<span class="muted small">${time}. Pending pods do not count.</span>`;
-  return renderCard({ title, actions, body: renderBody(), flush: true });
+  return html`${renderCard({ title, actions, body: renderBody(), flush: true })}
+    ${renderModels({
+      title: "GPUs in use by model",
+      rows: rows ?? [],
+      field: "gpu_models",
+      format: formatNumber,
+      pageParameter: "requested_models_page",
+    })}`;
 }
 
 export function renderUsage(snapshot) {
@@ -144,7 +172,7 @@ export function renderUsage(snapshot) {
   return html`
     ${renderPageHeader({
       title: "Usage",
-      description: "The resources that pods requested, multiplied by the time for which they ran.",
+      description: "The resources that all pods requested, multiplied by the time for which they ran.",
       actions: html`<button type="button" class="button" ?disabled=${Boolean(period.problem)}
         @click=${() => downloadCsv(period)}>${renderIcon("download")}Download CSV</button>`,
     })}

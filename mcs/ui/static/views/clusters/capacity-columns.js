@@ -1,6 +1,6 @@
 // The table columns that show the free capacity of clusters or nodes.
 import { html } from "../../lit-html.js";
-import { renderCapacity } from "../../components/meter.js";
+import { getCapacity, renderCapacity } from "../../components/meter.js";
 import { NO_VALUE } from "../../components/table.js";
 import { getSelectedResource, isAccelerator } from "../../core/resources.js";
 import { route } from "../../core/router.js";
@@ -12,7 +12,7 @@ const createColumn = (name) => ({
   sortKey: name,
   descendingFirst: true,
   // A row that lacks the resource comes after a row in which the resource is fully used.
-  value: (row) => (row.allocatable[name] ? row.free[name] : -1),
+  value: (row) => (row.allocatable[name] ? getCapacity(name, row).free : -1),
   render: (row) => (row.allocatable[name] ? renderCapacity(name, row) : NO_VALUE),
 });
 

@@ -1,12 +1,12 @@
 // The page of one cluster: its capacity, a map and a table of its nodes, and its details.
 import { html, nothing } from "../../lit-html.js";
 import { renderLabels } from "../../components/labels.js";
-import { getCapacity } from "../../components/meter.js";
+import { listCapacities } from "../../components/meter.js";
 import { CAPACITY_LEGEND, listCells, renderNodeMap } from "../../components/node-map.js";
 import {
   renderCard, renderFacts, renderNotice, renderPageHeader, renderStat,
 } from "../../components/page.js";
-import { renderResourceStat } from "../../components/resource-stat.js";
+import { renderResourceStats } from "../../components/resource-stat.js";
 import { renderResourceSwitch } from "../../components/resource-switch.js";
 import { getTone, renderStatus } from "../../components/status.js";
 import { getSelectedResource, listOfferedResources } from "../../core/resources.js";
@@ -43,7 +43,7 @@ function renderStats({ name, row }, resources, selected) {
       href: linkToPods({ cluster: name }),
     })}
     ${resources.map((resource) => (
-      renderResourceStat(resource, getCapacity(resource, row), selected)
+      renderResourceStats(resource, listCapacities(resource, row), selected)
     ))}
   </section>`;
 }

@@ -38,7 +38,7 @@ export const CLUSTER_COLUMNS = {
       <span class="muted">of ${formatNumber(row.nodes)}</span>`,
   },
   pods: {
-    label: "Pods",
+    label: "Elected pods",
     sortKey: "pods",
     numeric: true,
     value: (row) => row.pods,
@@ -53,11 +53,12 @@ export const renderNoClusters = () => html`<div class="card">${renderEmpty(
   html`Add clusters with <code>mcs install</code>. They appear here when their agents connect.`,
 )}</div>`;
 
-// Return whether each word of the search occurs in a cluster's name, status or labels.
-function matchesSearch({ name, status, labels }) {
+// Return whether each word of the search occurs in a cluster's name, status, labels or models.
+function matchesSearch({ name, status, labels, accelerators }, search = "") {
   const labelTexts = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
-  const text = [name, status, ...labelTexts].join(" ").toLowerCase();
-  return (route.search ?? "").toLowerCase().split(/\s+/).every((word) => text.includes(word));
+  const models = accelerators.map(({ model }) => model);
+  const text = [name, status, ...models, ...labelTexts].join(" ").toLowerCase();
+  return search.toLowerCase().split(/\s+/).every((word) => text.includes(word));
 }
 
 function renderClusterTable(snapshot, rows) {
@@ -77,14 +78,14 @@ function renderClusterTable(snapshot, rows) {
 export function renderClusterList(snapshot) {
   const allRows = snapshot.clusters.map((cluster) => cluster.row);
   if (!allRows.length) return html`${renderPageHeader({ title: "Clusters" })}${renderNoClusters()}`;
-  const rows = allRows.filter(matchesSearch);
+  const rows = allRows.filter((row) => matchesSearch(row, route.search));
   const nodes = formatCount(sum(allRows.map((row) => row.nodes)), "node");
   const description = `${formatCount(allRows.length, "cluster")} with ${nodes}`;
   return html`${renderPageHeader({ title: "Clusters", description })}
     <div class="card">
       <div class="filters">${renderSearchField({
         label: "Filter clusters",
-        placeholder: "Filter by name, status or label",
+        placeholder: "Filter by name, status, label or GPU model",
         value: route.search,
         onInput: (search) => navigate({ search, page: null }, { replace: true }),
       })}</div>

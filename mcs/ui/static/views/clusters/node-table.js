@@ -26,7 +26,7 @@ function createColumns(nodes, resources) {
     },
     { label: "Status", sortKey: "status", render: (node) => renderStatus(node.status) },
     ...(hasPools ? [{ label: "Pool", render: (node) => node.pool }] : []),
-    { label: "Pods", sortKey: "pods", numeric: true, render: (node) => formatNumber(node.pods) },
+    { label: "Elected pods", sortKey: "pods", numeric: true, render: ({ pods }) => formatNumber(pods) },
     { label: "Other pods", numeric: true, render: (node) => formatNumber(node.other_pods) },
     ...createCapacityColumns(resources),
   ];

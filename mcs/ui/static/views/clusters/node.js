@@ -2,12 +2,12 @@
 import { html, nothing } from "../../lit-html.js";
 import { renderSegments } from "../../components/controls.js";
 import { renderLabels } from "../../components/labels.js";
-import { getCapacity } from "../../components/meter.js";
+import { listCapacities } from "../../components/meter.js";
 import {
   renderCard, renderEmpty, renderError, renderFacts, renderLoading, renderNotice, renderPageHeader,
 } from "../../components/page.js";
 import { getPageOffset, renderPager } from "../../components/pager.js";
-import { renderResourceStat } from "../../components/resource-stat.js";
+import { renderResourceStats } from "../../components/resource-stat.js";
 import { renderStatus } from "../../components/status.js";
 import { renderTable } from "../../components/table.js";
 import { createLookup } from "../../core/api.js";
@@ -18,7 +18,6 @@ import { linkToCluster, linkToView, navigate, route } from "../../core/router.js
 import {
   getRevision, getSelectedTime, getTimeParameters, selectTime,
 } from "../../core/selected-time.js";
-import { formatCount } from "../../format/amounts.js";
 import { createPodColumns, createRequestColumn, getPodRowClass } from "../pods/columns.js";
 import { renderClusterNotice } from "./cluster.js";
 
@@ -30,6 +29,7 @@ const STATUSES_ON_NODE = "Starting,Running,Terminating,Unknown";
 
 const lookUpNode = createLookup("nodes");
 const lookUpPods = createLookup("pods");
+const lookUpOtherPods = createLookup("other-pods");
 
 // Render buttons for the most common questions about the past of a node.
 function renderTimeShortcuts() {
@@ -46,17 +46,28 @@ function renderTimeShortcuts() {
 }
 
 function createColumns(resources, nowMs) {
-  const { name, namespace, status, age } = createPodColumns(nowMs);
-  // The row of the other pods has only a name and requests.
-  const forPods = (column) => (
-    { ...column, render: (row) => (row.summary ? nothing : column.render(row)) }
-  );
-  return [
-    { ...name, render: (row) => row.summary ?? name.render(row) },
-    ...[namespace, status].map(forPods),
+  const { name, namespace, ready, status, restarts, age } = createPodColumns(nowMs);
+  return [name, namespace, ready, status, restarts, ...resources.map(createRequestColumn), age];
+}
+
+// Render the pods that are not elected. Agents report neither their status nor their age.
+function renderOtherPods(node, resources) {
+  if (!node.other_pods) return nothing;
+  const title = "Pods that are not elected";
+  const request = { cluster: node.cluster, node: node.name, ...getTimeParameters() };
+  // The server reads the names from the event log, which is too slow to repeat for every update.
+  const revision = `${node.other_pods} ${Math.floor(getLogEnd() / MINUTE_MS)}`;
+  const { data, error, parameters } = lookUpOtherPods(request, revision);
+  if (!data || parameters.cluster !== node.cluster || parameters.node !== node.name) {
+    return renderCard({ title, body: error ? renderError(error) : renderLoading() });
+  }
+  const columns = [
+    { label: "Name", render: ({ name }) => name },
+    { label: "Namespace", render: ({ namespace }) => namespace || "Unknown" },
     ...resources.map(createRequestColumn),
-    forPods(age),
   ];
+  const body = renderTable({ label: title, columns, rows: data.pods });
+  return renderCard({ title, flush: true, body });
 }
 
 function renderPods(node, resources) {
@@ -71,18 +82,12 @@ function renderPods(node, resources) {
     ...getTimeParameters(),
   }, getRevision());
   if (!data || parameters.node !== node.name) return error ? renderError(error) : renderLoading();
-  const otherPods = {
-    summary: html`<span class="muted">
-      ${formatCount(node.other_pods, "other pod")}, not placed by mcs</span>`,
-    requests: node.other_requests,
-  };
-  const rows = [...data.pods, ...(node.other_pods ? [otherPods] : [])];
-  if (!data.total && !rows.length) return renderEmpty("No pods run on this node at this time");
+  if (!data.total) return renderEmpty("No elected pods run on this node at this time");
   return html`<div aria-busy=${!isCurrent}>
     ${renderTable({
       label: "Pods on this node",
       columns: createColumns(resources, data.time_ms),
-      rows,
+      rows: data.pods,
       rowClass: getPodRowClass,
       sort,
       onSort: (order) => navigate({ sort: order, page: null }),
@@ -98,12 +103,17 @@ function renderContent(cluster, node) {
     ${renderClusterNotice(cluster.row)}
     ${holders ? renderNotice("pending", `This node is reserved for ${holders}.`) : nothing}
     <section class="stats" aria-label="Capacity">
-      ${resources.map((resource) => renderResourceStat(resource, getCapacity(resource, node)))}
+      ${resources.map((resource) => renderResourceStats(resource, listCapacities(resource, node)))}
     </section>
-    ${renderCard({ title: "Pods", flush: true, body: renderPods(node, resources) })}
+    ${renderCard({ title: "Elected pods", flush: true, body: renderPods(node, resources) })}
+    ${renderOtherPods(node, resources)}
     ${renderCard({
       title: "Details",
-      body: renderFacts([["Pool", node.pool], ["Labels", renderLabels(node.labels) ?? "None"]]),
+      body: renderFacts([
+        ["Pool", node.pool],
+        ["Taints", node.taints.join(", ")],
+        ["Labels", renderLabels(node.labels) ?? "None"],
+      ]),
     })}`;
 }
 

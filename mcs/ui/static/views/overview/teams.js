@@ -55,6 +55,7 @@ export function renderTeams(snapshot) {
     flush: true,
     body: html`${table}${renderPager({ count: teams.length, pageSize: TEAMS_PER_PAGE })}
       <p class="comparison-note muted small">
+        Shares count only elected pods. For all pods, open Usage.
         ${snapshot.fair_sharing
           ? "Freed capacity goes to the waiting team with the smallest share for its weight."
           : "Fair sharing is off, so entitlements have no effect."}

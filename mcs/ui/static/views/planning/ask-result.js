@@ -4,7 +4,7 @@ import { getPageOffset, renderPager } from "../../components/pager.js";
 import { renderTable } from "../../components/table.js";
 import { linkToCluster, linkToPods } from "../../core/router.js";
 import { formatCount, formatNumber, sortResources, sum } from "../../format/amounts.js";
-import { formatAge, formatTimestamp } from "../../format/times.js";
+import { formatAge, formatTimestamp, localizeTimes } from "../../format/times.js";
 
 // The text and the tone of each answer, from the worst to the best.
 const ANSWERS = new Map([
@@ -23,7 +23,7 @@ const VERDICT_COLUMNS = [
     render: ({ cluster, never }) => html`<a href=${linkToCluster(cluster)}>${cluster}</a>
       <small class="ask-prospect muted">${never ? "Can never fit" : "Could fit later"}</small>`,
   },
-  { label: "Verdict", prose: true, render: ({ text }) => text },
+  { label: "Verdict", prose: true, render: ({ text }) => localizeTimes(text) },
 ];
 
 // Turn a line of the command's output into a sentence. A leading name keeps its case.
@@ -71,7 +71,7 @@ function renderVerdicts({ name, verdicts }, index) {
 
 function renderTemplate(template, index, snapshot) {
   const [label, tone] = ANSWERS.get(template.answer);
-  const lines = template.text.split("\n").filter(Boolean);
+  const lines = localizeTimes(template.text).split("\n").filter(Boolean);
   // The notes are the last lines. They are the whole answer if the object creates no pods.
   const notes = lines.splice(Math.max(1, lines.length - template.notes.length)).map(toSentence);
   const [outcome, ...remarks] = lines.map(toSentence);

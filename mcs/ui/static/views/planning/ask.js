@@ -130,7 +130,7 @@ function renderForm(snapshot) {
         <span>Source cluster</span>
         ${renderSelect({
           label: "Source cluster",
-          options: [["", "The first source"], ...sources.map(({ name }) => [name, name])],
+          options: [["", "Any source"], ...sources.map(({ name }) => [name, name])],
           selected: form.cluster,
           onSelect: (cluster) => updateForm({ cluster }),
         })}

@@ -72,7 +72,8 @@ function renderStarvation({ figures }) {
   const sizes = starved.map(({ size, jobs }) => `${size} (${formatCount(jobs, "job")})`);
   return html`<p class="notice tone-pending">${renderIcon("warning")}<span>
     All jobs of these sizes were still pending at the end, while other jobs ran:
-    ${sizes.join(", ")}. They may be too large for every node, or smaller pods may starve them.
+    ${sizes.join(", ")}. They may be too large for every node, or may be waiting for other pods to
+    end.
   </span></p>`;
 }
 
@@ -108,7 +109,10 @@ function renderFigures(outcomes) {
     rows.push(["Price", ({ price }) => formatNumber(price ?? 0)]);
   }
   const title = "Outcomes";
-  const body = renderComparison(title, "Figure", rows, outcomes);
+  const body = html`${renderComparison(title, "Figure", rows, outcomes)}
+    <p class="comparison-note muted small">
+      Utilization counts only elected pods, and adds up all GPU models.
+    </p>`;
   return renderCard({ title, body, flush: true });
 }
 

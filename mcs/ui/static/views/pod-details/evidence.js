@@ -7,7 +7,7 @@ import { route } from "../../core/router.js";
 import { requestEvidence } from "../../core/selected-pod.js";
 import { getSelectedTime, linkToTime } from "../../core/selected-time.js";
 import { formatCount, formatRequests } from "../../format/amounts.js";
-import { formatDuration, formatTime } from "../../format/times.js";
+import { formatDuration, formatTime, localizeTimes } from "../../format/times.js";
 
 // A longer list of verdicts is shortened until the user asks for all of it.
 const MAX_VERDICTS = 6;
@@ -42,7 +42,7 @@ function renderVerdict(verdict, hasEvidence) {
   const [label, tone] = RESULTS[verdict.result] ?? [];
   const reasons = [
     ...verdict.bookings.map(describeBooking),
-    ...verdict.behind.map(({ time, text }) => html`${renderTimeLink(time)} ${text}`),
+    ...verdict.behind.map(({ time, text }) => html`${renderTimeLink(time)} ${localizeTimes(text)}`),
   ];
   if (!hasEvidence) reasons.push("Reading the event log…");
   return html`<li><details @toggle=${({ target }) => target.open && requestEvidence()}>
@@ -51,7 +51,8 @@ function renderVerdict(verdict, hasEvidence) {
       <strong>${verdict.cluster}</strong>
       ${label ? html`<span class="badge tone-${tone}">${label}</span>` : nothing}
       <span class="verdict-text">
-        ${verdict.text}${verdict.chosen_because ? ` (chosen: ${verdict.chosen_because})` : ""}
+        ${localizeTimes(verdict.text)}
+        ${verdict.chosen_because ? ` (chosen: ${verdict.chosen_because})` : ""}
       </span>
     </summary>
     <ul class="verdict-evidence">
@@ -113,7 +114,7 @@ export function renderPodEvents(pod, events) {
     const delay = html`<small class="muted">${formatDuration(delayMs)} later</small>`;
     return html`<li class=${Date.parse(time) > selectedMs ? "later" : nothing}>
       <span>${renderTimeLink(time)} ${delayMs >= 1000 ? delay : nothing}</span>
-      <span>${removePodName(text, pod)}</span>
+      <span>${localizeTimes(removePodName(text, pod))}</span>
     </li>`;
   };
   const hasLaterEvents = Date.parse(events.at(-1).time) > selectedMs;

@@ -2,7 +2,7 @@
 import { html, nothing } from "../../lit-html.js";
 import { renderPodLink } from "../../components/pod-link.js";
 import { renderSentence } from "../../components/sentence.js";
-import { renderStatus } from "../../components/status.js";
+import { renderPodStatus } from "../../components/status.js";
 import { NO_VALUE } from "../../components/table.js";
 import { getSelectedResource, isAccelerator, listResources } from "../../core/resources.js";
 import { getPodKey, linkToCluster, linkToNode, route } from "../../core/router.js";
@@ -20,10 +20,10 @@ export const renderReason = (reason) => (
 export const renderClusterLink = (name) => html`<a href=${linkToCluster(name)}>${name}</a>`;
 
 // Render where a pod runs, and the reason if it does not run.
-function renderPlacement({ cluster, node, reason }) {
+function renderPlacement({ cluster, node, model, reason }) {
   return html`${cluster ? renderClusterLink(cluster) : nothing}
     ${renderDetail(node && html`<a href=${linkToNode(cluster, node)}>${node}</a>`)}
-    ${renderReason(reason)}`;
+    ${renderDetail(!model.includes("/") && model)}${renderReason(reason)}`;
 }
 
 export function getPodRowClass(row) {
@@ -43,7 +43,13 @@ export const createPodColumns = (nowMs) => ({
     sortKey: "namespace",
     render: ({ namespace, source }) => html`${namespace}${renderDetail(`from ${source}`)}`,
   },
-  status: { label: "Status", sortKey: "status", render: (pod) => renderStatus(pod.status) },
+  ready: {
+    label: "Ready",
+    numeric: true,
+    render: ({ ready, containers }) => (containers ? `${ready}/${containers}` : NO_VALUE),
+  },
+  status: { label: "Status", sortKey: "status", render: renderPodStatus },
+  restarts: { label: "Restarts", sortKey: "restarts", numeric: true, render: (pod) => pod.restarts },
   placement: { label: "Placement", sortKey: "cluster", prose: true, render: renderPlacement },
   age: {
     label: "Age",

@@ -73,7 +73,7 @@ export function renderFilters(snapshot, data) {
     <div class="filters">
       ${renderSearchField({
         label: "Filter pods",
-        placeholder: "Filter by name, workload, user or node",
+        placeholder: "Filter by name, user, node or GPU model",
         value: route.search,
         onInput: (search) => setFilters({ search }, { replace: true }),
       })}

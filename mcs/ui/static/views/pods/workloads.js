@@ -4,7 +4,7 @@
 // A workload with one matching pod is shown as that pod.
 import { html, nothing } from "../../lit-html.js";
 import { renderIcon } from "../../components/icons.js";
-import { renderStatus } from "../../components/status.js";
+import { getPodTone, renderStatus } from "../../components/status.js";
 import { createLookup } from "../../core/api.js";
 import { linkTo, navigate, route } from "../../core/router.js";
 import { getRevision } from "../../core/selected-time.js";
@@ -74,11 +74,15 @@ function renderName(row) {
   </button>`;
 }
 
-const renderStatuses = ({ statuses }) => html`<div class="status-list">
-  ${Object.entries(statuses).map(([status, count]) => (
-    renderStatus(status, `${formatNumber(count)} ${status}`)
-  ))}
-</div>`;
+function renderStatuses({ statuses, display_statuses: shown, pods, reason }) {
+  // If all pods are Running, the workload's reason is that of a pod that is not ready.
+  const isUnready = shown.Running === pods && reason;
+  return html`<div class="status-list">${Object.entries(shown).map(([word, count]) => {
+    const status = statuses.Failed === pods ? "Failed" : word;
+    const tone = getPodTone({ status, reason: isUnready });
+    return renderStatus(word, `${formatNumber(count)} ${word}`, tone);
+  })}</div>`;
+}
 
 // Render the clusters of a workload, and the reason of the pod that needs the most attention.
 function renderPlacement({ clusters, reason }) {

@@ -23,6 +23,18 @@ function moveToFront(measures, key) {
   return measures.sort((first, second) => (second.key === key) - (first.key === key));
 }
 
+// List a measure for each GPU model, or none if no model is known. `field` maps the models of a row
+// to amounts. The server uses the name of the resource for a model that it does not know.
+export function listModelMeasures(rows, field, format = formatDecimals) {
+  const models = listNames(rows.map((row) => row[field]));
+  return models.every(isDevice) ? [] : models.map((model) => ({
+    key: `model:${model}`,
+    label: isDevice(model) ? `${getResourceLabel(model)}, unknown model` : model,
+    read: (row) => row[field][model] ?? 0,
+    format,
+  }));
+}
+
 // List the measures for rows of resource hours. A short period is shown in minutes or seconds.
 // GPUs come first, as in `mcs usage`. If no accelerator was used, the scarcest resource does.
 export function listHourMeasures(rows, scarcest) {

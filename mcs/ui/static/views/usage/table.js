@@ -10,6 +10,11 @@ const PAGE_SIZE = 25;
 const SERVICE_ACCOUNT = /^system:serviceaccount:([^:]*):/;
 const TOTAL = Symbol("total");
 
+// The link parameters that return every table of the view to its first page.
+export const FIRST_PAGES = {
+  page: null, models_page: null, requests_page: null, requested_models_page: null,
+};
+
 // The ways to group, by their names in links. `field` is the field of a row that names its group.
 export const GROUPINGS = new Map([
   ["namespace", { label: "Namespace", field: "namespace" }],
@@ -25,6 +30,8 @@ export function nameGroup(row, { field }) {
 function renderName(row, by) {
   if (row === TOTAL) return "Total";
   const name = nameGroup(row, GROUPINGS.get(by));
+  // The Pods view lists only elected pods.
+  if (by !== "user" && !row.elected_pod_hours && !row.has_elected_pods) return name;
   if (by !== "user") return html`<a href=${linkToPods({ [by]: name })}>${name}</a>`;
   const isServiceAccount = SERVICE_ACCOUNT.test(row.user);
   return html`<span class="usage-user">${name}</span>
@@ -43,8 +50,20 @@ function createColumn({ key, label, read, format }, rows) {
   return { label, sortKey: key, numeric: true, value: read, render };
 }
 
+// Return the column with the part of a group's hours that elected pods used, as in `mcs usage`.
+export function createElectedColumn(rows) {
+  const render = (row) => {
+    const add = (field) => sum((row === TOTAL ? rows : [row]).map((each) => each[field]));
+    const field = ["gpu_hours", "core_hours", "memory_gib_hours", "pod_hours"].find(add);
+    return formatPercent(add(`elected_${field}`) / add(field));
+  };
+  return { label: "Elected", numeric: true, render };
+}
+
 // Render the rows, whose groups have the kind `by`. A bar shows a group's share of the total.
-export function renderUsageTable({ label, rows, measures, by, pageParameter = "page" }) {
+export function renderUsageTable({
+  label, rows, measures, by, extraColumns = [], pageParameter = "page",
+}) {
   const grouping = GROUPINGS.get(by);
   const columns = [
     {
@@ -54,8 +73,10 @@ export function renderUsageTable({ label, rows, measures, by, pageParameter = "p
       render: (row) => renderName(row, by),
     },
     ...measures.map((measure) => createColumn(measure, rows)),
+    ...extraColumns,
   ];
-  const canSort = columns.some(({ sortKey }) => sortKey === route.sort?.replace(/^-/, ""));
+  const canSort = route.sort
+    && columns.some(({ sortKey }) => sortKey === route.sort.replace(/^-/, ""));
   const sort = canSort ? route.sort : `-${measures[0].key}`;
   // Groups that are equal in the sorted column, such as those without GPUs, are ordered by CPU.
   const sorted = sortRows(sortRows(rows, columns, "-cpu"), columns, sort);
@@ -66,7 +87,7 @@ export function renderUsageTable({ label, rows, measures, by, pageParameter = "p
       columns,
       rows: sorted.slice(offset, offset + PAGE_SIZE),
       sort,
-      onSort: (order) => navigate({ sort: order, page: null, requests_page: null }),
+      onSort: (order) => navigate({ sort: order, ...FIRST_PAGES }),
       footer: TOTAL,
     })}
     ${renderPager({ count: rows.length, pageSize: PAGE_SIZE, parameter: pageParameter })}
