@@ -45,7 +45,7 @@ def test_the_documented_query_returns_the_waiting_times_of_pods(
 ):
     asyncio.run(export_to_folder(WorldLog(world).broker, tmp_path / "log"))
     monkeypatch.chdir(tmp_path)
-    (query,) = blocks("observability/data-export.md", "sql")
+    (query,) = blocks("observability/metrics-and-alerts.md", "sql")
 
     assert export("--parquet", "tables", "--log", "log") == 0
 
@@ -63,7 +63,7 @@ def test_the_documented_query_includes_pods_that_were_never_placed(world, tmp_pa
     world.heartbeat("c1")
     asyncio.run(export_to_folder(WorldLog(world).broker, tmp_path / "log"))
     monkeypatch.chdir(tmp_path)
-    (query,) = blocks("observability/data-export.md", "sql")
+    (query,) = blocks("observability/metrics-and-alerts.md", "sql")
 
     assert export("--parquet", "tables", "--log", "log") == 0
 
