@@ -15,12 +15,12 @@ from mcs.app.log_source import LogSource, open_nats
 from mcs.deployment.manifests import RELAY_VARIABLE, parse_agent_roles
 from mcs.errors import ClusterError, McsError
 from mcs.install.checks.collectors import installation
-from mcs.install.checks.consent.abilities import AbilityResult, check_abilities
-from mcs.install.checks.consent.facts import (
-    ConsentFacts,
+from mcs.install.checks.collectors.consent import (
     collect_consent_facts,
     find_agent_namespace,
 )
+from mcs.install.checks.consent.abilities import AbilityResult, check_abilities
+from mcs.install.checks.consent.facts import ConsentFacts
 from mcs.install.contexts import KubeContextConnection, connect_to_kube_contexts
 
 
