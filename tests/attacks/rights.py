@@ -1,6 +1,6 @@
 """The NATS permissions of each role, and probes that show whether a client has them.
 
-`docs/security/nats-permissions.md` contains the same table.
+`docs/reference/permissions.md` contains the same table.
 """
 
 from __future__ import annotations

@@ -28,4 +28,4 @@ async def test_the_nats_server_grants_each_user_exactly_the_intended_permissions
 
 
 def test_the_documented_table_of_nats_permissions_is_up_to_date():
-    assert rights.table() in read_page("security/nats-permissions.md")
+    assert rights.table() in read_page("reference/permissions.md")

@@ -297,7 +297,7 @@ async def test_the_api_server_accepts_durations_with_units(federation, duration)
 
 
 async def test_the_api_server_accepts_the_policies_of_the_manual(federation):
-    page = read_page("administration/tenancy-policy.md")
+    page = read_page("administration/multi-tenancy.md")
     policies = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
     assert policies
 

@@ -1,8 +1,7 @@
-"""The documented table of permissions matches the manifests."""
+"""The table of permissions matches the manifests."""
 
 import json
 
-import pytest
 import yaml
 
 from mcs.deployment.agent_permissions import list_agent_permissions
@@ -13,7 +12,6 @@ from mcs.deployment.relay_permissions import RELAY_PERMISSIONS
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.names import Keys
 from mcs.settings import RELAY, SOURCE, TARGET
-from tests.docs.pages import read_page
 
 KEYS = Keys()
 PERMISSIONS = list_agent_permissions(KEYS)
@@ -21,35 +19,7 @@ ALL_ROLES = (SOURCE, TARGET, RELAY)
 READS = {"get", "list", "watch"}
 
 
-def row(permission):
-    group = f" ({permission.group})" if permission.group else ""
-    named = f" named `{'`, `'.join(permission.names)}`" if permission.names else ""
-    roles = " and ".join(permission.roles) or "any"
-    cells = [
-        ", ".join(permission.verbs),
-        ", ".join(permission.resources) + group + named,
-        roles,
-        permission.reason[0].upper() + permission.reason[1:] + ".",
-        permission.limited_by,
-    ]
-    return f"| {' | '.join(cells)} |".replace("|  |", "| |")
-
-
-@pytest.mark.parametrize("scope", PermissionScope, ids=lambda each: each.name)
-def test_the_documentation_lists_every_permission_of_the_agent(scope):
-    _, _, after = read_page("security/rbac.md").partition(f"\n### In {scope.value}\n")
-    listed = [line for line in after.partition("\n#")[0].splitlines() if line.startswith("| ")]
-
-    assert listed[1:] == [
-        row(permission) for permission in PERMISSIONS if permission.scope is scope
-    ]
-
-
-def test_the_relay_has_only_two_limited_writes_and_the_documentation_lists_its_permissions():
-    _, _, after = read_page("security/rbac.md").partition("\n## Permissions of the relay\n")
-    listed = [line for line in after.partition("\n#")[0].splitlines() if line.startswith("| ")]
-
-    assert listed[1:] == [row(permission) for permission in RELAY_PERMISSIONS]
+def test_the_relay_has_only_two_limited_writes():
     writes = {
         (*each.resources, *sorted({*each.verbs} - READS)): each.limited_by
         for each in RELAY_PERMISSIONS

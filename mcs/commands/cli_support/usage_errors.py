@@ -97,7 +97,10 @@ def _suggest_option(context: click.Context, name: str) -> str:
     if name in {"-w", "--watch"}:
         return "to watch for changes, use `mcs get pods --watch` or `mcs log --watch`"
     if name in {"-l", "--selector", "--field-selector"}:
-        return "mcs does not support selectors, but `mcs get pods --help` lists other filters"
+        return (
+            "only `mcs get nodes` and `mcs get clusters` have label selectors, but "
+            "`mcs get pods --help` lists other filters"
+        )
     if name == "--at" and "--until" in known:
         return "select a period with --since and --until"
     similar = _find_similar(name, [flag for flag in known if flag.startswith("--")])

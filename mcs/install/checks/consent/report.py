@@ -60,7 +60,9 @@ def _format_result(result: AbilityResult) -> Iterator[StyledText]:
     start = build_text(
         result.ability.ljust(_ABILITY_WIDTH), style(result.state.ljust(_STATE_WIDTH))
     )
-    for cluster, finding in result.findings:
-        yield build_text("  ", start, f"{cluster}: {finding.text}")
+    # Start with the cause of the state. A granted label next to "missing" would seem to be missing.
+    for cluster, finding in sorted(result.findings, key=lambda each: each[1].state != result.state):
+        note = "" if finding.state is result.state else f" ({finding.state})"
+        yield build_text("  ", start, f"{cluster}{note}: {finding.text}")
         yield from (build_text("      ", command(each)) for each in finding.commands)
         start = build_text(" " * (_ABILITY_WIDTH + _STATE_WIDTH))

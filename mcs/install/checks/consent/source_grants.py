@@ -134,7 +134,7 @@ def _report_unlabeled_namespace(
     if labeled:
         state, text = GrantState.PARTIAL, f"label on {kind} {format_short_list(labeled)} only"
     if not list_targets_of_services(pair.source.labels):
-        text += " (this label also keeps pods out of targets that no label names)"
+        text += " (the label below also restricts pods to the labeled targets)"
     command = pair.format_label_command(pair.source, _format_label(pair, value))
     return ConsentFinding(state, text, (command,))
 

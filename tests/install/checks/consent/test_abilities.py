@@ -65,6 +65,8 @@ DISKS = {"storage_classes": [build(StorageClass, "fast", provisioner="disks")]}
     [
         ("pods", {}, {}, "granted", FROM + "ALL=enabled"),
         ("pods", {}, labeled(DENIED), "missing", FROM + "c1=enabled --overwrite"),
+        ("pods", {}, labeled(DENIED), "missing", "missing  c2: the namespace does not"),
+        ("pods", {}, labeled(DENIED), "missing", "c1 (granted): namespace label"),
         ("pods", {"error": "timeout"}, {}, "unknown", "c1: timeout"),
         ("pods", ELSEWHERE, {}, "missing", TO + "c2=all"),
         ("pods", ELSEWHERE | NO_RELAY, {}, "granted", "NOT enforced"),
