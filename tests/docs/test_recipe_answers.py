@@ -60,7 +60,7 @@ def ask(*objects, count=2, **amounts):
 
 
 def read(name):
-    return ManifestReader().read(MANIFESTS[name].encode(), name)
+    return ManifestReader().read(MANIFESTS[name].replace("kind-c2", "cluster2").encode(), name)
 
 
 def count_pods_by_stage(result):
