@@ -1,6 +1,8 @@
 """Remote pods serve clients while their source is full or drained, with real kubelets."""
 
 import asyncio
+import os
+from pathlib import Path
 
 import pytest
 
@@ -69,6 +71,18 @@ async def start_batch_pod(source, name, extra_millicores=0, **spec):
     await source.api.create(PODS, pod)
 
 
+def imitate_cgroup_v2(pod):
+    """Give a pod the advantage over pods without requests that it has with cgroup v2.
+
+    The minimum is a weight of 1 with cgroup v2, and 2 shares with cgroup v1, which is 13 times
+    less. The manual states that a stand-in can starve with cgroup v1.
+    """
+    for file in Path("/sys/fs/cgroup/cpu").glob(f"**/pod{pod['metadata']['uid']}/cpu.shares"):
+        # The kubelet converts shares to a weight with this formula.
+        weight = 1 + (int(file.read_text()) - 2) * 9999 // 262142
+        file.write_text(str(2 * weight))
+
+
 async def test_a_pod_with_a_high_priority_does_not_preempt_stand_ins(federation):
     source = federation.planes[SOURCE]
     pods = await serve(federation, "early", build_server("early"))
@@ -97,6 +111,22 @@ async def test_a_deployment_overflows_from_a_full_source_and_preempts_nothing(fe
 
     assert NODE not in {pod["spec"]["nodeName"] for pod in pods}
     assert await list_pods(federation, "batch") == [batch]
+
+
+async def test_stand_ins_start_and_serve_while_other_pods_use_every_core(federation):
+    source, [batch] = federation.planes[SOURCE], await list_pods(federation, "batch")
+    imitate_cgroup_v2(batch)
+    loop = "timeout 300 sh -c 'until [ -e /dev/shm/stop ]; do :; done' >/dev/null 2>&1 &"
+    await source.kubectl("exec", "batch", "--", "sh", "-c", loop * os.cpu_count())
+    try:
+        await serve(federation, "late", build_server("late"))
+        responses = await fetch(federation, "late", 20)
+        assert "until" in await source.kubectl("exec", "batch", "--", "ps")
+    finally:
+        await source.kubectl("exec", "batch", "--", "touch", "/dev/shm/stop")
+
+    assert [response[:4] for response in responses] == ["late"] * 20
+    await source.kubectl("delete", "deployment", "late", "--cascade=foreground")
 
 
 async def test_a_drain_waits_for_the_replacements_and_no_replica_becomes_unready(federation):
