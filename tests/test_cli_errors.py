@@ -127,7 +127,7 @@ def test_commands_use_a_nats_server_on_the_default_address_without_any_option(
         ("--context c1 log", "`mcs log` uses NATS credentials"),
         ("verify -n ml", "does not select by namespace"),
         ("history a -A", "works in one namespace"),
-        ("history", "missing argument 'POD'"),
+        ("history", "missing argument '[KIND/]NAME'"),
         ("completion", "Choose from: bash, zsh, fish"),
         ("verify -o wide", "is not one of 'table', 'json', 'yaml'"),
         ("log a -A", "use -n NAMESPACE"),

@@ -230,3 +230,11 @@ def test_a_workload_shows_the_reason_of_an_unhealthy_pod():
 
     assert (row.display_statuses, row.restarts) == ({"CrashLoopBackOff": 1, "Running": 2}, 14)
     assert row.reason == "0 of 1 containers are ready"
+
+
+def test_sorting_by_status_puts_unhealthy_pods_before_other_running_pods():
+    table = PodTable(build_pods().state)
+
+    page = table.read_page(PodFilter(), PageRequest(sort="status"), by_workload=False)
+
+    assert [row.uid for row in page.pods] == ["crash", "unready", "able"]

@@ -115,6 +115,9 @@ class PodTable:
         self._time_ms = state.now_ns // 1_000_000
         self._columns = PodColumns(rows)
         self._has_not_ended = self._columns.match(_NOT_ENDED)
+        # The pods that need attention come first, so unhealthy pods precede other Running pods.
+        is_unhealthy = np.array([row.is_unhealthy for row in rows], np.int32)
+        self._status_ranks = 2 * self._columns.fields["status"].codes - is_unhealthy
         # When pods are grouped by workload, a row's title is the workload's name, or the pod's name
         # if the pod has no workload. Precompute the alphabetical rank of each title for sorting.
         titles = [row.workload.rpartition("/")[2] or row.name for row in rows]
@@ -180,6 +183,8 @@ class PodTable:
         if page.sorts_by_resource:
             requests = self._columns.fields["requests"]
             return requests.evaluate(lambda amounts: amounts.get(page.sort, 0), np.float64)
+        if page.sort == "status":
+            return self._status_ranks
         field = "cluster" if page.sort == "clusters" else page.sort
         if field not in _SORTABLE_FIELDS:
             fields = ", ".join(_SORTABLE_FIELDS)
@@ -188,10 +193,7 @@ class PodTable:
 
     def _summarize_workload(self, pods: Indexes) -> WorkloadRow:
         columns = self._columns
-        # Among pods with the same status, a pod with a reason is more urgent, as in a crash loop.
-        statuses, reasons = columns.fields["status"], columns.fields["reason"]
-        has_no_reason = (reasons.codes[pods] == 0) & (not reasons.values[0])
-        most_urgent = columns.get_row(pods[np.argmin(2 * statuses.codes[pods] + has_no_reason)])
+        most_urgent = columns.get_row(pods[np.argmin(self._status_ranks[pods])])
         requests = columns.count_values("requests", pods[self._has_not_ended[pods]])
         return WorkloadRow(
             source=most_urgent.source,

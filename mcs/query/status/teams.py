@@ -75,7 +75,7 @@ def select_teams(teams: Sequence[TeamStatus], limit: int) -> tuple[TeamStatus, .
 
 def format_team_table(teams: Sequence[TeamStatus], *, is_wide: bool = False) -> list[StyledText]:
     """Format a heading and one line for each team."""
-    rows = [("TEAM", "WEIGHT", "SHARE", "ENTITLED", "PODS", "PENDING", "IDLE-RESERVED")]
+    rows = [("TEAM", "WEIGHT", "SHARE", "ENTITLED", "ELECTED-PODS", "PENDING", "IDLE-RESERVED")]
     rows += (
         (
             ("  " if each.namespace else "") + format_team((each.source, each.namespace)),
