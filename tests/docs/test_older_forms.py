@@ -29,7 +29,8 @@ def list_hidden_forms():
             continue
         for option in list_options(command):
             if option.hidden and option.opts[0] not in HIDDEN:
-                for flag in (*option.opts, *option.secondary_opts):
+                yield from option.secondary_opts
+                for flag in option.opts:
                     yield flag if flag == "--json" else " ".join([*path, flag])
 
 
