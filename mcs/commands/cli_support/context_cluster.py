@@ -7,9 +7,8 @@ import contextlib
 import re
 from typing import Final
 
-import click
-
 from mcs.adapters.kubernetes.kubeconfig_files import find_current_context
+from mcs.commands.cli_support.messages import print_warning
 from mcs.planning.ask.source_cluster import list_possible_sources
 from mcs.projections.state import State
 
@@ -39,7 +38,7 @@ async def find_context_source(state: State, *, may_connect: bool) -> str:
     if len(matches) != 1:
         return ""
     (source,) = matches
-    click.echo(f"Using the source cluster {source}, because the context is {context}.", err=True)
+    print_warning(f"assuming that the context {context} is the source cluster {source}")
     return source
 
 

@@ -194,8 +194,9 @@ class _DryRun:
             if new.is_elected or row.cluster == self._source
         )
         mistake = None
-        # The slots of `node_slots` look like resources, and must not appear in the advice.
-        if not (obstacles.could_ever_run or obstacles.oversized_group or new.nodes):
+        # For pods that are not elected, the note on the missing annotation is the better advice.
+        if new.is_elected and not (obstacles.could_ever_run or obstacles.oversized_group):
+            # The slots of `node_slots` look like resources, and must not appear in the advice.
             requests = {name: n for name, n in proxy.requests.items() if name not in self._slots}
             pod = msgspec.structs.replace(proxy, requests=requests)
             mistake = find_mistake(self._state, pod, verdicts)

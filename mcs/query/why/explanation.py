@@ -173,8 +173,8 @@ def _describe_preemption(builder: ProxyExplanationBuilder) -> list[str]:
     The other pod can belong to any namespace, so only readers of the whole log get this sentence.
     """
     sentences = [
-        f"At {format_clock_time(line.time_ns)} UTC, mcs planned its preemption to make room for "
-        f"the higher-priority pod {line.event.namespace}/{line.event.name}."
+        f"At {format_clock_time(line.time_ns, date=True)[:-4]} UTC, mcs planned its preemption to "
+        f"make room for the higher-priority pod {line.event.namespace}/{line.event.name}."
         for line in builder.lines
         if isinstance(line.event, PodPlaced) and builder.uid in get_preempted_uids(line)
     ]
