@@ -59,12 +59,13 @@ def compare_settings(site: InstallationSite, objects: Iterable[Json]) -> list[Se
     The result has every label, node pool and policy setting. The image and the replicas of a
     Deployment are included only if they change.
     """
-    comparisons = []
+    comparisons, absent = [], dict(GROUP_BY_APP)
     for manifest in objects:
         if manifest["kind"] != "Deployment":
             continue
         planned = msgspec.convert(manifest, ReplicatedWorkload)
         name = planned.metadata.name
+        absent.pop(name, None)
         installed = site.deployments.get(name)
         before, after = _list_settings(name, installed), _list_settings(name, planned)
         comparisons += [
@@ -73,7 +74,13 @@ def compare_settings(site: InstallationSite, objects: Iterable[Json]) -> list[Se
         ]
         if installed is not None:
             comparisons += _compare_image_and_replicas(site.name, installed, planned)
-    return comparisons + _compare_values(site)
+    # The values of a component have no effect in a cluster that does not run that component.
+    return comparisons + [
+        each
+        for each in _compare_values(site)
+        if each.setting.endswith(".enabled")
+        or each.setting.partition(".")[0] not in absent.values()
+    ]
 
 
 def _compare_values(site: InstallationSite) -> list[SettingComparison]:

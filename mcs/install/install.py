@@ -59,6 +59,7 @@ from mcs.install.site_values import (
     delete_objects,
     describe_object,
     list_obsolete_objects,
+    remove_obsolete_virtual_nodes,
 )
 from mcs.install.sites import NAMESPACE, InstallationSite, connect_to_clusters
 from mcs.install.smoke_test import run_test_pods
@@ -390,4 +391,5 @@ async def _install_site(
     # An agent records in the event log that it has left when it shuts down. Once the previous
     # agents are gone, the cluster is thus ready only after a new agent has reported its settings.
     await wait_for_replaced_pods(site, AGENT_APP, progress)
+    await remove_obsolete_virtual_nodes(site, progress)
     progress.done(f"mcs runs in {site.name}")

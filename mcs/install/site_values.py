@@ -15,11 +15,13 @@ from mcs.errors import BadSettings, NotFound
 from mcs.install.ownership import check_namespaces_safe_to_delete
 from mcs.install.plan import InstallOptions, build_cluster_manifests
 from mcs.install.remote_claims import fetch_remote_claims
+from mcs.install.removal import delete_and_wait
 from mcs.install.sites import NAMESPACE, InstallationSite
-from mcs.install.uninstall import list_pods_by_role
+from mcs.install.uninstall import VIRTUAL_NODE_SELECTOR, list_pods_by_role
 from mcs.install.volume_policy import is_volume_policy_rejected
+from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import NAMESPACES
+from mcs.kubernetes.kinds import NAMESPACES, NODES
 from mcs.kubernetes.ownership import PodRole
 from mcs.names import TARGET_LABELS, format_stand_in_namespace
 from mcs.settings import SOURCE, TARGET
@@ -133,6 +135,13 @@ def describe_object(manifest: Json) -> str:
     metadata = cast(dict[str, str], manifest["metadata"])
     name = "/".join(filter(None, (metadata.get("namespace"), metadata["name"])))
     return f"{manifest['kind']} {name}"
+
+
+async def remove_obsolete_virtual_nodes(site: InstallationSite, progress: InstallProgress) -> None:
+    """Delete the virtual nodes of a cluster from which the values remove the source role."""
+    if mentions_value(site.given_values, "agent.roles") and SOURCE not in site.roles:
+        nodes = (await site.api.list(NODES, labels=VIRTUAL_NODE_SELECTOR)).items
+        await delete_and_wait(site, NODES, nodes, progress, grace_s=0)
 
 
 async def delete_objects(site: InstallationSite, objects: Sequence[Json]) -> None:

@@ -76,7 +76,7 @@ from mcs.networking.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANA
 from mcs.networking.stand_ins import STAND_IN_APP
 from mcs.text.remote_claims import format_remote_claims
 
-_VIRTUAL_NODE_SELECTOR: Final = f"{VIRTUAL_NODE_TAINT}={PROVIDER}"
+VIRTUAL_NODE_SELECTOR: Final = f"{VIRTUAL_NODE_TAINT}={PROVIDER}"
 _STAND_IN_NAMESPACE: Final = format_stand_in_namespace(NAMESPACE)
 _MAX_LISTED: Final = 10
 # These policies protect data, so they must stay in force for as long as the agent runs.
@@ -153,7 +153,7 @@ async def list_pods_by_role(site: InstallationSite) -> dict[PodRole, list[Pod]]:
     """List all pods of a cluster, grouped by their role in mcs."""
     nodes = {
         each.metadata.name
-        for each in (await site.api.list(NODES, labels=_VIRTUAL_NODE_SELECTOR)).items
+        for each in (await site.api.list(NODES, labels=VIRTUAL_NODE_SELECTOR)).items
     }
     by_role: dict[PodRole, list[Pod]] = {each: [] for each in PodRole}
     for pod in (await site.api.list(PODS)).items:
@@ -316,8 +316,8 @@ def _list_agent_created_kinds(keys: Keys) -> list[tuple[Kind[Any], str]]:
         *((kind, keys.source_label) for kind in copied),
         (ENDPOINT_SLICES, f"{MANAGED_BY_LABEL}={GATEWAY_MANAGER}"),
         (SIGNING_REQUESTS, REQUEST_SELECTOR),
-        (LEASES, _VIRTUAL_NODE_SELECTOR),
-        (NODES, _VIRTUAL_NODE_SELECTOR),
+        (LEASES, VIRTUAL_NODE_SELECTOR),
+        (NODES, VIRTUAL_NODE_SELECTOR),
     ]
 
 

@@ -255,6 +255,7 @@ async def test_a_later_edit_is_kept_and_a_dry_run_shows_it(plane, folder, instal
     plan = await installation.render_install_manifests(options, folder)
 
     assert "# c1: agent.options.heartbeat: 3 (unchanged)\n" in plan
+    assert "# c1: ui.options" not in plan
     assert "# c1: dashboard: true -> false\n" in plan
     assert "# c1: delete ConfigMap mcs-system/mcs-dashboard\n" in plan
 
@@ -320,6 +321,15 @@ async def test_revoked_namespace_access_stays_revoked(plane, folder, install, na
     await plane.kubectl("annotate", "--overwrite", "namespace", name, f"{GRANTED_ANNOTATION}=")
     await install(shared=[name])
     assert await read_access() == shared
+
+
+async def test_removing_the_source_role_deletes_the_virtual_nodes(plane, install):
+    metadata = {"name": "mcs-c2", "labels": {"virtual-kubelet.io/provider": "mcs"}}
+    await plane.apply([{"apiVersion": "v1", "kind": "Node", "metadata": metadata}])
+
+    await install(values="agent.roles={target}")
+
+    assert "mcs-c2" not in await plane.kubectl("get", "nodes")
 
 
 async def test_another_folder_neither_replaces_the_ca_nor_gets_deleted(folder, install, tmp_path):
