@@ -27,8 +27,17 @@ def test_the_documented_example_audits_a_stored_export():
     assert done.stdout.splitlines() == [
         "verified up to cycle 85",
         "7 placements from cluster1 in cluster2",
+        "cluster1/kube-system: 0.037 core hours",
+        "cluster2/kube-system: 0.015 core hours",
         "cluster1/default: 0.012 core hours",
     ]
+
+
+async def test_the_rows_of_a_usage_report_count_only_elected_pods():
+    async with open_history(WHOLE) as log:
+        (row,) = (await log.usage(by=["source", "namespace"])).rows
+
+    assert (row.source, row.namespace, round(row.core_hours, 3)) == ("cluster1", "default", 0.012)
 
 
 def test_every_documented_method_exists_with_its_parameters():

@@ -23,6 +23,10 @@ LATER = {
     "mcs status --at",
     "mcs status --cluster",
     "mcs get --cluster",
+    "mcs get --since",
+    "mcs get --selector",
+    "mcs get --label-columns",
+    "mcs get --show-labels",
     "mcs replay --cluster",
     "mcs log --until",
     "mcs usage --cluster",
@@ -37,7 +41,7 @@ LATER = {
 INSTALLING = {"mcs install", "mcs manifests agent", "mcs manifests scheduler"}
 INSTALLED_SETTINGS = {
     *("--label", "--pool", "--reservable-percent", "--score", "--reserve-after", "--lost-after"),
-    *("--restart-after", "--fair-sharing", "--weight"),
+    *("-f", "--set", "--restart-after", "--fair-sharing", "--weight"),
     *("--stuck-after", "--grow-after", "--grow-within", "--backoff", "--backoff-max"),
 }
 

@@ -136,13 +136,17 @@ def test_the_event_catalogue_gives_the_correct_nats_subject_for_each_decision(ev
 def test_the_documentation_names_only_event_types_that_exist():
     tags = {event.__struct_config__.tag for event in EVENTS}
     families = {tag.split(".")[0] for tag in tags}
-    # Helm values such as `scheduler.enabled` have the same form as event types.
-    helm_values = {f"{group.name}.{part.name}" for group in build_values() for part in group.parts}
+    # Helm values such as `scheduler.enabled`, and a few other names, look like event types.
+    other_names = {"cluster.local", "nodes.csv", "pods.csv"} | {
+        f"{group.name}.{name}"
+        for group in build_values()
+        for name in (*(part.name for part in group.parts), *group.schema.get("properties", ()))
+    }
     wrong = [
         f"{page.name}: {word}"
         for page in PAGES
         for word in re.findall(r"`([a-z]+\.[a-z]+)`", page.read_text())
-        if word.split(".")[0] in families and word not in tags | helm_values | {"cluster.local"}
+        if word.split(".")[0] in families and word not in tags | other_names
     ]
 
     assert wrong == []

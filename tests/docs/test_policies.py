@@ -7,6 +7,12 @@ from mcs.decisions.policies.registry import FORMS
 from tests.docs.pages import blocks, code, sections, table
 
 
+def test_the_guide_says_when_to_use_each_policy():
+    rows = table(sections("administration/change-settings.md", level=2)["Change the policy"])
+
+    assert sorted(code(row[0]) for row in rows) == sorted(FORMS)
+
+
 def test_every_policy_is_documented_with_the_scale_of_its_score():
     rows = table(sections("reference/scheduling-rules.md", level=2)["Placement policies"])
 
