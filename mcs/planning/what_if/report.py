@@ -61,6 +61,7 @@ def render_what_if_report(report: WhatIfReport) -> RenderableType:
     """Render the result of `mcs what-if` for the terminal."""
     return Group(
         *map(render_note, report.notes),
+        render_note("All figures count only elected pods, although other pods use capacity too."),
         _build_statistics_table(report.outcomes),
         *render_waits_by_job_size(
             {column.name: column.figures.waits_by_size for column in report.outcomes},
