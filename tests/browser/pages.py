@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 from contextvars import ContextVar
+from weakref import WeakKeyDictionary
 
 from playwright.async_api import Error as BrowserError
 from playwright.async_api import expect
@@ -26,6 +27,7 @@ SCREEN_SIZES = [
 # Assertions wait as long as actions do. The default of 5 seconds is too short on a busy machine.
 expect.set_options(timeout=30_000)
 _shared_browser = ContextVar("shared_browser", default=None)
+_console_errors = WeakKeyDictionary()
 _FIND_CUT_OFF_CONTENT = """async () => {
   // The page chooses the layout of its tables in the frame after a change of size.
   await new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)));
@@ -94,7 +96,7 @@ async def shown(address, **settings):
     Responses with status 400 or 429 are allowed, because the web UI displays them itself.
     """
     async with open_page(**settings) as page:
-        errors = []
+        errors = _console_errors[page] = []
         page.on("pageerror", lambda error: errors.append(str(error)))
         page.on(
             "console",
@@ -106,8 +108,7 @@ async def shown(address, **settings):
         )
         await load_page(page, address)
         yield page
-        # The web UI repeats a request that Chromium aborted (see `load_page`).
-        assert [error for error in errors if NETWORK_CHANGED not in error] == []
+        assert errors == []
 
 
 async def open_tab(page, address):
@@ -123,7 +124,9 @@ async def load_page(page, address=None, until="main h1"):
     Chromium aborts its pending connections, even those to loopback, whenever the host gains or
     loses an IP address. That happens when a test in another process starts a cluster.
     """
-    aborted, address = [], address or page.url
+    aborted, address = [], address or await page.evaluate("location.href")
+    errors = _console_errors.get(page, [])
+    earlier_count = len(errors)
     page.on("requestfailed", lambda request: aborted.append(request.failure))
 
     async def is_loaded_or_aborted():
@@ -132,6 +135,7 @@ async def load_page(page, address=None, until="main h1"):
     async def attempt():
         aborted.clear()
         await page.goto("about:blank")
+        del errors[earlier_count:]
         try:
             await page.goto(address)
         except BrowserError as error:

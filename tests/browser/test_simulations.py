@@ -74,6 +74,7 @@ async def test_a_pod_that_exceeds_every_node_can_never_start_although_a_cluster_
     async with shown(f"{gpu_ui}/#view=planning") as page:
         result = page.get_by_role("region", name="Result")
         await page.get_by_label("as if they had the elect annotation").check()
+        await page.get_by_role("combobox", name="Source cluster").select_option("eks-us-east-1")
         for gpus, answer in (16, "Can never start"), (8, "Would be Pending"), (1, "Would start"):
             await page.get_by_role("textbox", name="Manifest").fill(GPU_POD.format(gpus))
             await page.get_by_role("button", name="Check", exact=True).click()

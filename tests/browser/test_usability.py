@@ -51,7 +51,7 @@ async def test_node_details_are_available_by_keyboard_and_to_screen_readers(addr
         await page.get_by_role("link", name="c1", exact=True).first.press("Tab")
         await expect(nodes.get_by_role("link", name="c1-n1: 0.1 of 1 CPU free")).to_be_focused()
         await page.keyboard.press("ArrowRight")
-        description = "c1-n2: 0.3 of 1 CPU free, 1 pod"
+        description = "c1-n2: 0.3 of 1 CPU free, 1 pod placed by mcs"
         await expect(nodes.get_by_role("link", name=description)).to_be_focused()
         await expect(page.locator(".tooltip")).to_have_text(description)
 

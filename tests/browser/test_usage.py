@@ -116,12 +116,19 @@ async def test_the_usage_of_each_user_and_cluster_is_summed_over_the_visible_ran
         async with shown(f"{address}/#view=usage&at=2023-11-14T22:16:20Z") as page:
             await page.get_by_label("Period", exact=True).select_option("Range of the timeline")
             await page.get_by_role("button", name="User").click()
-            # Three pods of 0.7 cores ran for 4, 2 and 2 minutes.
+            # Three pods of 0.7 cores ran for 4, 2 and 2 minutes. A pod of 0.9 cores that is not
+            # elected ran for 4 minutes in c1.
             await page.get_by_role("button", name="CPU core minutes").wait_for()
-            assert await read_table(page, HOURS) == [["ann", "5.60", "0.00", "8.00"]]
+            assert await read_table(page, HOURS) == [
+                ["ann", "5.60", "0.00", "8.00", "100%"],
+                ["Unknown", "3.60", "0.00", "4.00", "0%"],
+            ]
 
             await page.get_by_role("button", name="Cluster", exact=True).click()
-            expected = [["c1", "2.80", "0.00", "4.00"], ["c2", "2.80", "0.00", "4.00"]]
+            expected = [
+                ["c1", "6.40", "0.00", "8.00", "44%"],
+                ["c2", "2.80", "0.00", "4.00", "100%"],
+            ]
             assert await read_table(page, HOURS) == expected
 
             other = await open_tab(page, page.url)
