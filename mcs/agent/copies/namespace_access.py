@@ -73,7 +73,7 @@ class NamespaceAccessController:
             lambda: self._cluster.list(ROLE_BINDINGS, fields=f"metadata.name={COPIES_ROLE}"),
             self._clock,
             on=ClusterError,
-            what=f"cannot list {COPIES_ROLE} RoleBindings (was `mcs manifests agent` applied?)",
+            what=f"cannot list {COPIES_ROLE} RoleBindings (is the installation complete?)",
             wait_s=RETRY_S,
             max_wait_s=60.0,
         )
@@ -112,7 +112,8 @@ class NamespaceAccessController:
                 self._bound.discard(namespace)
         except Forbidden as error:
             _logger.warning(
-                "cannot update the RoleBinding in %s (%s): apply `mcs manifests agent` again",
+                "cannot update the RoleBinding in %s (%s): "
+                "run `mcs install` or `helm upgrade` again",
                 namespace,
                 error,
             )

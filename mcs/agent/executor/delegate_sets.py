@@ -344,7 +344,7 @@ class DelegateSetController:
             self._warned = True
             _logger.warning(
                 "DelegateSets cannot be used (%s), so a PodDisruptionBudget with maxUnavailable "
-                "or a percentage blocks all evictions of its delegates: apply the output of "
-                "`mcs manifests agent` again",
+                "or a percentage blocks all evictions of its delegates: "
+                "run `mcs install` or `helm upgrade` again",
                 error,
             )

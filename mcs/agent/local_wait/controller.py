@@ -249,7 +249,7 @@ class LocalWaitController:
             _logger.warning(
                 "pod %s cannot be held, because the admission policy %s is missing or the hold "
                 "list of the namespace is outdated, so the pod is bound to %s and can try no other "
-                "cluster; apply the output of `mcs manifests agent`",
+                "cluster; run `mcs install` or `helm upgrade` again",
                 *(get_pod_key(pod), HOLD_POLICY, virtual_node),
             )
             await self._writer.bind_instead_of_holding(pod, virtual_node)

@@ -201,7 +201,7 @@ class MemberOwnerTracker:
             if warns:
                 _logger.warning(
                     "cannot read the %s of a pod group, so the group may not recover by itself "
-                    "(%s): apply the output of `mcs manifests agent`",
+                    "(%s): run `mcs install` or `helm upgrade` again",
                     *(kind.name, error),
                 )
             return None

@@ -305,8 +305,8 @@ class StandInController:
         uid, namespace = proxy.metadata.uid, self._context.namespaces.get(self._namespace)
         if namespace is None:
             return (
-                f"the namespace {self._namespace} for its stand-in pod does not exist. Apply "
-                f"`mcs manifests agent --relay` again"
+                f"the namespace {self._namespace} for its stand-in pod does not exist. "
+                f"Run `mcs install` or `helm upgrade` again"
             )
         # The name is predictable, so that a repeated request cannot create a second stand-in.
         taken = {stand_in.name for stand_in in self._stand_ins.list_for_proxy(uid)}

@@ -114,7 +114,7 @@ class ClaimResponder:
             return f"it cannot be held in {self._name}: {error.message}"
         return (
             f"the admission policy {CLAIM_HOLD_POLICY} is missing in {self._name}: "
-            "apply the output of `mcs manifests agent` there"
+            "run `mcs install` or `helm upgrade` again for that cluster"
         )
 
     async def _release(self, target: str, request: ReleaseClaim) -> bool:

@@ -142,8 +142,8 @@ class ExistingVolumeGuard:
             # If the agent may not read the policy, the cluster has the manifests of an old release.
             raise Forbidden(
                 f"the admission policy {GUEST_VOLUMES_POLICY} is missing or outdated in "
-                f"{self._placement.target}, whose administrator must apply the output of "
-                f"`mcs manifests agent`{self._offer_label(storage_class)}"
+                f"{self._placement.target}, whose administrator must "
+                f"run `mcs install` or `helm upgrade` again{self._offer_label(storage_class)}"
             ) from error
 
     def _describe_match(self, storage_class: str) -> str:

@@ -263,7 +263,7 @@ class WebhookRegistration:
 
 def _make_error(state: str) -> Forbidden:
     return Forbidden(
-        f"MutatingWebhookConfiguration {WEBHOOK} is {state}: apply the output of `mcs manifests "
-        f"agent`, and check the log of mcs-cert-controller",
+        f"MutatingWebhookConfiguration {WEBHOOK} is {state}: "
+        f"run `mcs install` or `helm upgrade` again, and check the log of mcs-cert-controller",
         code=403,
     )

@@ -156,8 +156,8 @@ def build_connecting_condition(service: str, target: str) -> Condition:
         reason=CONNECTING_REASON,
         message=(
             f"Service {service} selects this pod, and the gateway is connecting to cluster "
-            f"{target}. If this persists, the agent is newer than its manifests: apply "
-            f"`mcs manifests agent` again"
+            f"{target}. If this persists, the agent is newer than its manifests: "
+            f"run `mcs install` or `helm upgrade` again"
         ),
     )
 

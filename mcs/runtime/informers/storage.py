@@ -153,7 +153,7 @@ class StorageInformer:
         except Forbidden as error:
             _logger.warning(
                 "claims cannot follow their pods, because the agent cannot list volumes (%s): "
-                "apply `mcs manifests agent` again",
+                "run `mcs install` or `helm upgrade` again",
                 error,
             )
             return False

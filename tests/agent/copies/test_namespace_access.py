@@ -47,7 +47,7 @@ async def test_a_missing_permission_is_logged_and_does_not_delay_other_namespace
     async with running(access(member)):
         await eventually(lambda: _is(bound(member), {"kube-system"}))
         await settled()
-        assert "apply `mcs manifests agent` again" in caplog.text
+        assert "run `mcs install` or `helm upgrade` again" in caplog.text
 
         member.cluster.validators.remove(refuse)
         await eventually(lambda: _is(bound(member), {"default", "kube-system"}))

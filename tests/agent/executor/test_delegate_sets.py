@@ -233,4 +233,4 @@ async def test_delegates_run_without_the_delegate_set_crd_and_a_warning_says_how
     (reference,) = pod.metadata.owner_references
     assert (reference.kind, reference.controller) == ("Namespace", True)
     (warning,) = [text for text in caplog.messages if "DelegateSets" in text]
-    assert "mcs manifests agent" in warning
+    assert "mcs install" in warning

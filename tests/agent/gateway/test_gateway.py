@@ -347,7 +347,7 @@ async def test_a_missing_endpoint_slice_permission_is_shown_in_the_ready_conditi
         proxy = await running(source)
         found = condition(await proxy.pod(), "Ready")
         assert (found.status, found.reason) == ("False", "Connecting")
-        assert "apply `mcs manifests agent` again" in found.message
+        assert "run `mcs install` or `helm upgrade` again" in found.message
 
         await source.cluster.patch(
             PODS, "a", {"metadata": {"ownerReferences": None}}, namespace="default"

@@ -121,7 +121,7 @@ async def test_the_error_for_a_forbidden_webhook_registration_suggests_mcs_manif
 
     at.before = refuse
 
-    with pytest.raises(Forbidden, match="mcs manifests agent"):
+    with pytest.raises(Forbidden, match="mcs install"):
         await registration(at).ensure_webhook(b"PEM")
 
 
