@@ -31,6 +31,12 @@ def test_the_navigation_lists_every_page_once():
     assert sorted(list_pages(config["nav"])) == sorted(pages)
 
 
+def test_the_main_index_links_to_every_page_for_users():
+    linked = re.findall(r"\]\((.+?\.md)\)", (DOCS / "README.md").read_text())
+
+    assert {str(page.relative_to(DOCS)) for page in USER_PAGES} - {*linked} == {"README.md"}
+
+
 def test_the_index_of_each_section_links_to_all_pages_of_the_section():
     unlisted = [
         str(page.relative_to(DOCS))
@@ -74,7 +80,7 @@ def test_pages_for_users_cite_no_tests_commits_or_schema_numbers():
     found = [
         f"{page.relative_to(DOCS)}: {match}"
         for page in USER_PAGES
-        if page.name not in {"formats.md", "compatibility.md"}
+        if page.name != "formats.md"
         for match in citation.findall(page.read_text())
     ]
 
