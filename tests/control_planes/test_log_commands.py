@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from tests.control_planes.pods import path, pod
+from tests.control_planes.pods import path, plain, pod, template
+from tools.polling import eventually
 
 pytestmark = pytest.mark.kubernetes
 
@@ -43,3 +44,37 @@ async def test_the_commands_ask_why_usage_replay_and_verify_work_for_a_remote_po
     past = await federation.mcs("replay", f"--at=dec:{placed}", "--output=wide")
     assert "c1 → c2" in " ".join(past.split())
     assert "every decision was recomputed" in await federation.mcs("verify")
+
+
+async def test_ask_recognizes_the_cluster_of_a_context_with_another_name(
+    federation, namespace, tmp_path, monkeypatch
+):
+    file = tmp_path / "pod.json"
+    file.write_text(json.dumps(plain("p", namespace)))
+    monkeypatch.setenv("KUBECONFIG", str(federation.planes["c2"].kubeconfig))
+
+    [prediction] = json.loads(await federation.mcs("ask", "-f", str(file), "-o", "json"))
+
+    assert prediction["starts"] == {"c2": 1}
+
+
+@pytest.mark.parametrize("cluster", ["c1", "c2"])
+async def test_a_failed_job_is_explained_before_and_after_its_deletion(
+    federation, namespace, cluster
+):
+    source, failure = federation.planes["c1"], "exited with code 137 (OOMKilled)"
+    killed = {"kwok.mcs/exit-code": "137", "kwok.mcs/reason": "OOMKilled"}
+    pods = template(cluster=cluster, run_for="1s", annotations=killed, restartPolicy="Never")
+    job = {"apiVersion": "batch/v1", "kind": "Job", "spec": {"backoffLimit": 0, "template": pods}}
+
+    async def shows(command, text):
+        output = await federation.mcs(command, "job/oom", "-n", namespace, check=False)
+        return text in output and failure in output
+
+    await source.apply([{**job, "metadata": {"name": "oom", "namespace": namespace}}])
+    await source.api.wait(path(namespace, "oom", "jobs"), lambda item: item["status"].get("failed"))
+    await eventually(lambda: shows("why", "has 1 pod: 1 OOMKilled"), timeout_s=60)
+    await source.kubectl("delete", "job/oom", "-n", namespace, "--cascade=foreground")
+
+    await eventually(lambda: shows("why", "last run had 1 pod: 1 Failed"), timeout_s=60)
+    assert await shows("history", "is gone")
