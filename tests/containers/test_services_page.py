@@ -13,6 +13,7 @@ from tools.polling import eventually
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("containerd", "coredns")]
 
 SOURCE, TARGET = "kind-c1", "kind-c2"
+SECRETS = "/api/v1/namespaces/default/secrets"
 LABEL, RUN, WAIT, LOGS = (
     words[words.index(SOURCE) + 1 :] for words in commands("workloads/services.md")
 )
@@ -74,7 +75,7 @@ async def test_the_pull_secret_of_a_pod_or_of_its_service_account_is_copied(fede
     await source.kubectl("patch", "serviceaccount", "trainer", "--patch", text)
     await source.kubectl("label", "sa/trainer", f"to.multicluster-scheduler/{TARGET}=enabled")
     await source.kubectl(*create[1:])
-    original = await source.api.get(path("default", "registry", "secrets"))
+    original = await source.api.get(f"{SECRETS}/registry")
 
     for name, spec in (
         ("own", yaml.safe_load(text)),
@@ -84,5 +85,5 @@ async def test_the_pull_secret_of_a_pod_or_of_its_service_account_is_copied(fede
 
         delegate = await target.api.wait(path("default", f"{SOURCE}-default-{name}"), bool)
         [secret] = delegate["spec"]["imagePullSecrets"]
-        copy = await target.api.wait(path("default", secret["name"], "secrets"), bool)
+        copy = await target.api.wait(f"{SECRETS}/{secret['name']}", bool)
         assert (copy["type"], copy["data"]) == (original["type"], original["data"])

@@ -64,7 +64,9 @@ def shell(federation, tmp_path):
 
     asyncio.run(wait_until_empty())
     yield FederationShell(federation, tmp_path)
-    asyncio.run(source.kubectl("delete", "cronjobs,hpa,jobs,deployments,pods", "--all"))
+    asyncio.run(
+        source.kubectl("delete", "cronjobs,hpa,jobs,deployments,pods", "--all", "--timeout=2m")
+    )
 
 
 async def wait_for_running_pods(plane, prefix, count):
@@ -115,6 +117,11 @@ async def test_the_example_gang_runs_in_one_cluster(federation):
     assert len(await wait_for_running_pods(federation.planes[SOURCE], "training", 4)) == 1
 
 
+async def delete_training_job(source):
+    """Delete the Job, so that it does not replace its pods while the test removes their nodes."""
+    await source.kubectl("delete", "job/training", "--cascade=foreground", "--timeout=2m")
+
+
 async def test_the_documented_training_job_runs_beside_a_copy_of_its_service(federation, shell):
     source, target = federation.planes[SOURCE], federation.planes[TARGET]
 
@@ -122,7 +129,8 @@ async def test_the_documented_training_job_runs_beside_a_copy_of_its_service(fed
         await follow(shell, read_page(GANG_PAGE))
 
         assert await wait_for_running_pods(source, "training", 4) == {VIRTUAL_NODE: 4}
-        await target.api.wait(path("default", "training", "services"), lambda _: True)
+        await target.api.wait("/api/v1/namespaces/default/services/training", bool)
+        await delete_training_job(source)
 
 
 @pytest.mark.soak
@@ -148,6 +156,7 @@ async def test_the_documented_training_job_changes_clusters_after_a_spot_reclaim
             )
             status = (await source.api.get(path("default", "training", "jobs")))["status"]
             assert "failed" not in status
+            await delete_training_job(source)
 
 
 async def test_the_example_gpu_job_runs_on_any_gpu_unless_it_requires_a_model(federation, shell):
