@@ -231,7 +231,7 @@ async def test_a_deployment_without_ready_pods_is_reported_with_the_cause(federa
 
 async def test_mcs_check_reports_a_missing_webhook_configuration(federation):
     async with changed(federation.planes["c1"], WEBHOOK, {"webhooks": None}):
-        assert "mcs install" in await reported(federation, "c1", "webhook")
+        assert "mcs manifests agent" in await reported(federation, "c1", "webhook")
 
 
 async def test_mcs_check_reports_a_webhook_configuration_with_the_wrong_ca_bundle(federation):

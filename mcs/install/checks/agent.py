@@ -12,7 +12,6 @@ from mcs.install.checks.api_server import REACHABILITY_CHECK
 from mcs.install.checks.check import (
     HealthCheckDefinition,
     HealthProblem,
-    format_install_command,
     format_kubectl_command,
     format_shell_command,
 )
@@ -27,17 +26,15 @@ WEBHOOK_OUTAGE_EFFECT: Final = "new elected pods run locally or are rejected"
 
 
 def format_reinstall_command(facts: ClusterFacts, *, name: str = "", domain: str = "") -> str:
-    """Return the instruction to install the agent again, optionally with a new name or domain."""
-    context = facts.kubectl_context
-    if name:
-        install = format_shell_command("mcs", "install", f"{name}={context}")
-        return f"uninstall mcs from this cluster, and then run: {install}"
-    words = ["--target-only"] if not facts.is_source else []
-    words += ["--set", f"domain={domain}"] if domain else []
-    # Without a Deployment, `mcs install` would derive a new name from the context.
-    if facts.name and not facts.configured_name:
-        context = f"{facts.name}={context}"
-    return format_install_command(context, *words)
+    """Return the command that reinstalls the agent, optionally with a new name or domain."""
+    words = ["--cluster", name or facts.name or facts.configured_name or "NAME"]
+    words += [f"--{role}" for role in facts.roles if len(facts.roles) == 1]
+    words += ["--relay"] if facts.has_relay else []
+    if (domain := domain or facts.domain) not in {"", DEFAULT_DOMAIN}:
+        words += ["--domain", domain]
+    apply = format_kubectl_command(facts.kubectl_context, "apply", "-f", "-")
+    generate = format_shell_command("mcs", "manifests", "agent", *words)
+    return f"{generate} | {apply}    # and your other options"
 
 
 def format_kubectl_for_mcs_namespace(facts: ClusterFacts, *words: str) -> str:

@@ -117,12 +117,6 @@ def format_kubectl_command(context: str, *words: str) -> str:
     return format_shell_command("kubectl", *(["--context", context] if context else []), *words)
 
 
-def format_install_command(*arguments: str) -> str:
-    """Return the command that repairs or upgrades an installation, with a note on other methods."""
-    install = format_shell_command("mcs", "install", *arguments)
-    return f"{install}    # if you installed with Helm or manifests, apply those again instead"
-
-
 def format_context_placeholder(cluster: str) -> str:
     """Return placeholder text to use in suggested commands when a cluster's context is unknown.
 

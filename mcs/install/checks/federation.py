@@ -12,7 +12,6 @@ from mcs.install.checks.check import (
     HealthCheckDefinition,
     HealthProblem,
     format_context_placeholder,
-    format_install_command,
     format_kubectl_command,
     format_shell_command,
 )
@@ -63,7 +62,8 @@ def _check_version(facts: EventLogHealthData) -> Iterator[HealthProblem]:
         yield HealthProblem(
             f"the active scheduler supports event schema {facts.state.schema}, but this version of "
             f"mcs uses schema {facts.schema}: the additional data from newer agents is ignored",
-            format_install_command(facts.context),
+            "mcs manifests scheduler | "
+            + format_kubectl_command(facts.context, "apply", "-f", "-"),
             warning=True,
         )
 

@@ -24,7 +24,7 @@ def test_a_cluster_without_mcs_fails_only_the_installation_check():
     found = problems(World(), name="", configured_name="", webhook=None, lease_age_s=None)
 
     assert list(found) == ["installed"]
-    assert found["installed"].remedy.startswith("mcs install kind-c1 ")
+    assert found["installed"].remedy.startswith("mcs manifests agent --cluster NAME | kubectl")
 
 
 def test_a_missing_crd_is_reported():
@@ -47,7 +47,7 @@ def test_a_cluster_whose_name_is_taken_is_advised_to_use_another_name():
     found = problems(joined(), name="", configured_name="c2")
 
     assert list(found) == ["joined"]
-    assert "mcs install ANOTHER-NAME=kind-c1" in found["joined"].remedy
+    assert "--cluster ANOTHER-NAME" in found["joined"].remedy
 
 
 def test_a_second_cluster_that_joins_under_the_same_name_is_reported():
@@ -83,14 +83,15 @@ def test_a_cluster_whose_capacity_is_unknown_to_the_scheduler_is_reported():
     assert list(problems(world)) == ["capacity"]
 
 
-@pytest.mark.parametrize(("roles", "option"), [(("target",), " --target-only"), ((), "")])
+@pytest.mark.parametrize(("roles", "option"), [(("target",), " --target"), ((), "")])
 def test_the_reinstall_command_includes_the_clusters_options(roles, option):
     world = World()
     world.join("c1", node(), roles=roles or ("source", "target"))
     changed = ObjectDifference("ClusterRole", "mcs-agent")
     found = problems(world, differences=(changed,), virtual_nodes={"c1": REACHED})
 
-    assert f"mcs install kind-c1{option}    #" in found["agent-rights"].remedy
+    command = "kubectl --context kind-c1 apply -f -"
+    assert f"mcs manifests agent --cluster c1{option} | {command}" in found["agent-rights"].remedy
 
 
 def test_suggested_commands_use_a_placeholder_context_if_the_cluster_is_not_in_the_kubeconfig():
