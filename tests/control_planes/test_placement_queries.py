@@ -206,7 +206,7 @@ async def test_get_pods_why_and_ask_work_with_only_a_kubeconfig(federation):
     )
 
     assert [each.code for each in (pods, why, ask, forbidden)] == [0, 0, 10, 1]
-    assert re.search(r"^train +1/1 +Running +c2 ", pods.output, re.MULTILINE)
+    assert re.search(r"^train +1/1 +Running +0 +c2 ", pods.output, re.MULTILINE)
     assert "Pending" in why.output
     assert "c2" in ask.output
     assert "not allowed to list pods in namespace payroll" in forbidden.errors
@@ -253,7 +253,7 @@ async def test_the_installed_plugin_accepts_the_flags_of_kubectl(federation):
 
     assert sorted(names.output.split()) == ["pod/large", "pod/train"]
     assert yaml.safe_load(as_yaml.output)["cluster"] == "c2"
-    assert re.search(r"^salaries +1/1 +Running +c2 ", wide.output, re.MULTILINE)
+    assert re.search(r"^salaries +1/1 +Running +0 +c2 ", wide.output, re.MULTILINE)
     namespaces = {each["namespace"] for each in json.loads(everything.output)["items"]}
     assert namespaces == {"ml", "payroll"}
     assert (refused.code, refused.output) == (1, "")
