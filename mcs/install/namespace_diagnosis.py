@@ -38,7 +38,7 @@ async def diagnose_namespace(
 
     Returns:
         None if the installation must be checked instead, because mcs itself runs in the namespace,
-        or because no cluster with mcs was found.
+        or because no context reaches a cluster with mcs.
 
     Raises:
         BadSettings: The kubeconfig cannot be read.
@@ -57,7 +57,7 @@ async def diagnose_namespace(
             # The administrator of a single cluster may have no NATS credentials.
             warnings.append(f"cannot read the event log, so clusters may be left out: {error}")
             clusters = await _list_installed_agents(opened)
-        if not clusters:
+        if not any(each.uid in clusters for each in opened):
             return None
 
         async def read(context: KubeContextConnection) -> None:

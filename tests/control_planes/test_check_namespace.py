@@ -133,6 +133,8 @@ async def test_a_cluster_that_is_unnamed_forbidden_or_unreachable_is_unknown(she
         port = server.sockets[0].getsockname()[1]
         await run(shell, f"kubectl config set-cluster c2 --server https://127.0.0.1:{port}")
         results.append(await check(shell, "-n default"))
+        # Without any cluster to read, the namespace could be that of mcs, as scripts assume.
+        assert "nats-server responds" in (await shell.run("mcs check -n fleet --context c2"))[1]
 
     for code, rows in results:
         assert (code, rows["pods"]["state"]) == (EXIT_CHECK_FAILED, "unknown")
