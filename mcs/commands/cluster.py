@@ -66,8 +66,9 @@ def uncordon(*, name: str, by: str, **options: Any) -> None:
 def remove(*, name: str, by: str, confirm_dead: bool, **options: Any) -> None:
     """Remove a dead cluster from the federation. This cannot be undone.
 
-    Pods that were placed in the cluster are released, so that their controllers replace them in
-    other clusters. Pods that were created in the cluster are deleted from their targets.
+    mcs deletes the pods that it placed in the cluster from their sources, so that their controllers
+    replace them in other clusters. Pods that were created in the cluster are deleted from their
+    targets.
 
     No claim or volume is deleted. Without --confirm-dead, the command only lists the claims that
     would become unusable.
@@ -107,7 +108,8 @@ def off(**options: Any) -> None:
     """Switch mcs off in an incident. Running pods keep running.
 
     New and waiting elected pods start as ordinary pods of their cluster, except for gangs and pods
-    that must run in another cluster. mcs places no pods from or in these clusters.
+    that must run in another cluster. mcs neither places the pods of these clusters nor sends other
+    pods to them.
 
     The command needs only an administrator's kubeconfig, and works while mcs or NATS is down.
     """

@@ -178,7 +178,7 @@ def install(
     """Install mcs in clusters and join them into a federation.
 
     CONTEXT is a context in your kubeconfig. Use NAME=CONTEXT to give the cluster a different name.
-    Each cluster gets an agent. As a final test, each cluster runs a small pod in the next cluster.
+    Each cluster gets an agent. As a final test, each cluster sends a small pod to another cluster.
 
     If the folder --nats-dir holds no credentials yet, the first cluster also gets NATS and the
     scheduler. Later runs leave both in that cluster, even if you do not name it. If the folder

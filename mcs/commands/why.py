@@ -73,12 +73,13 @@ def why(
     Name a pod as NAME, pod/NAME or NAMESPACE/NAME. Name a workload as in kubectl, such as job/NAME
     or deploy/NAME. If a workload's pods have been deleted, the answer describes its last run.
 
-    The first lines give the answer and say what you can do. Each cluster's verdict follows, and
-    then the pod's history and the evidence from the event log. For a workload, the output counts
-    the pods in each cluster, and explains one pod for each reason why pods do not run.
+    The first lines give the answer and say what you can do. The output then shows whether the pod
+    fits in each cluster, followed by the pod's history and the related events. For a workload, the
+    output counts the pods in each cluster, and explains one pod for each reason why pods do not
+    run.
 
-    With only a kubeconfig, you get the answer and the verdicts for your own namespace. The history,
-    the evidence, --cluster and --compare need access to the event log.
+    With only a kubeconfig, you get the answer and the result for each cluster. You need access to
+    the event log to see the history and the events, or to use --cluster or --compare.
     """
     from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
     from mcs.query.explain_by_name import explain_by_name, explain_through_cluster
