@@ -102,7 +102,7 @@ class StandInListener:
                     return
                 raise Refused(problem)
             if greeting.port:
-                await self._forward(connection, data, greeting, stand_in.proxy, stand_in.route)
+                await self._forward(connection, data, greeting, stand_in, stand_in.route)
             else:
                 await self._instruct(connection, stand_in.uid)
         except (Unavailable, TimeoutError) as error:
@@ -158,16 +158,16 @@ class StandInListener:
         client: DuplexConnection,
         data: bytes,
         greeting: _Greeting,
-        proxy: str,
+        stand_in: StandIn,
         route: StandInRoute,
     ) -> None:
         """Connect a client to its remote pod. `data` are the bytes that followed the greeting."""
         where = f"port {greeting.port} of pod {route.namespace}/{route.name}"
         if greeting.port not in route.ports:
             raise Refused(f"{where} is not forwarded")
-        if not await self._is_allowed(greeting, route):
+        if not await self._is_allowed(greeting, stand_in, route):
             raise Refused(f"no NetworkPolicy allows connections from {greeting.client} to {where}")
-        request = msgspec.msgpack.encode(PodPortRequest(proxy, greeting.port))
+        request = msgspec.msgpack.encode(PodPortRequest(stand_in.proxy, greeting.port))
         tenant = f"namespace {route.namespace}"
         pod = await self._context.tunnels.open(route.target, CONNECT_TOPIC, request, tenant=tenant)
         try:
@@ -178,17 +178,28 @@ class StandInListener:
             raise
         await splice(client, pod)
 
-    async def _is_allowed(self, greeting: _Greeting, route: StandInRoute) -> bool:
+    async def _is_allowed(
+        self, greeting: _Greeting, stand_in: StandIn, route: StandInRoute
+    ) -> bool:
         if self._context.replicas.has_ip(greeting.client):
             # A relay connects on behalf of a remote pod, and has applied the policies to that pod.
             return True
         address, port = greeting.client, greeting.port
-        server = self._policies.describe_pod("", route.namespace, route.labels)
+        policies = self._policies
+        same_family = (each for each in stand_in.addresses if (":" in each) == (":" in address))
+        server = policies.describe_pod(next(same_family, ""), route.namespace, route.labels)
         names = [name for name, number in route.named_ports.items() if number == port]
 
         def is_permitted(pods: Collection[PodIdentity]) -> bool:
             clients = [(each.namespace, each.labels) for each in pods]
-            return self._policies.permits_clients(server, address, clients, port, names)
+            # The network plugin has checked the client's egress only to the stand-in, whose
+            # namespace and labels differ from those of the pod.
+            return policies.permits_clients(server, address, clients, port, names) and all(
+                policies.permits(
+                    "Egress", policies.describe_pod(address, *each), server, port, names
+                )
+                for each in clients
+            )
 
         return await self._context.pods.check_client(address, is_permitted)
 

@@ -1,6 +1,7 @@
 """The connections and the instructions of stand-ins, through the relays of two clusters."""
 
 import asyncio
+import contextlib
 
 import msgspec
 import pytest
@@ -133,6 +134,32 @@ async def test_the_network_policies_of_the_source_apply_to_the_client_that_the_s
             with pytest.raises(Unavailable):
                 await path.request(**options)
         assert path.target.network.dialed == [(DELEGATE, 80)]
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_allowed"),
+    [
+        ({"to": [{"podSelector": {"matchLabels": ROUTE.labels}}]}, True),
+        ({"to": [{"podSelector": {"matchLabels": {"app": "other"}}}]}, False),
+        ({"to": [{"ipBlock": {"cidr": f"{STAND_IN}/32"}}]}, True),
+        ({"to": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]}, False),
+        ({"ports": [{"port": "http"}]}, True),
+        ({"ports": [{"port": 81}]}, False),
+    ],
+)
+async def test_egress_to_all_stand_ins_opens_only_the_pods_that_a_client_may_reach(
+    rule, is_allowed
+):
+    stand_ins = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": NAMESPACE}}}
+    spec = {"podSelector": {}, "policyTypes": ["Egress"], "egress": [{"to": [stand_ins]}, rule]}
+    async with run_path() as path:
+        policy = {"metadata": {"name": "egress"}, "spec": spec}
+        await path.source.api.create(NETWORK_POLICIES, policy, namespace=ROUTE.namespace)
+        await path.source.add_pod("client", CLIENT, {"app": "client"})
+        await asyncio.sleep(1)
+
+        with contextlib.nullcontext() if is_allowed else pytest.raises(Unavailable):
+            assert await path.request() == b"HELLO"
 
 
 async def test_only_the_connections_of_a_real_relay_count_as_already_checked():
