@@ -231,11 +231,17 @@ class NatsWorld:
     async def _made_again(self, stream: Stream, **changes: object) -> None:
         found = await call_jetstream_api(self._admin.connection, f"STREAM.INFO.{stream}", _Config)
         await self.remove(stream)
-        # The first attempts may fail, as in ``_make``.
-        await eventually(
-            lambda: self._api(f"STREAM.CREATE.{stream}", {**found.config, **changes}),
-            accept=lambda answer: answer.error is None,
-        )
+
+        async def create_empty() -> bool:
+            # The first attempts may fail, as in ``_make``. The server can also recover the
+            # messages from files that it has not deleted yet.
+            if (await self._api(f"STREAM.CREATE.{stream}", {**found.config, **changes})).error:
+                return False
+            if has_messages := (await self._admin.info(stream)).last > 0:
+                await self.remove(stream)
+            return not has_messages
+
+        await eventually(create_empty)
 
     async def replace(self, stream: Stream) -> None:
         await self.remove(stream)
