@@ -28,6 +28,7 @@ from tools.installation import debian_packages
 from tools.installation.debian_packages import NotInstalled
 from tools.installation.parts import get_cache_folder
 from tools.polling import WaitTimeout, eventually
+from tools.process.locks import lock_exclusively
 from tools.servers.nats import locate_nats_server
 
 DEFAULT_HOST = "unix:///var/run/docker.sock"
@@ -60,7 +61,10 @@ def ensure_running() -> str:
             debian_packages.install({"dockerd": "docker.io"})
         except NotInstalled as error:
             raise DockerUnavailable(f"no Docker engine responds: {error}") from error
-        _start(host)
+        # Several test processes can get here at the same time.
+        with lock_exclusively(_get_state_folder()):
+            if not is_responding(host):
+                _start(host)
     with closing(docker.DockerClient(base_url=host)) as client:
         _ensure_nats_image(client)
     return host
@@ -92,10 +96,15 @@ def _start(host: str) -> None:
     folder = _get_state_folder()
     folder.mkdir(parents=True, exist_ok=True)
     log = folder / "dockerd.log"
+    # After a crash, dockerd mistakes any process that has inherited a PID for its predecessor.
+    for file in folder / "dockerd.pid", folder / "run/containerd/containerd.pid":
+        if file.exists() and file.stem not in _read_command_line(int(file.read_text() or 0)):
+            file.unlink()
     for driver in _STORAGE_DRIVERS:
         command = [
             *("dockerd", f"--host={host}", "--iptables=false", "--ip6tables=false"),
             *("--bridge=none", f"--pidfile={folder / 'dockerd.pid'}"),
+            f"--exec-root={folder / 'run'}",
             *([] if driver is None else [f"--storage-driver={driver}"]),
         ]
         with log.open("wb") as output:
