@@ -143,7 +143,7 @@ def remove(*, nats_dir: str, role: str, names: tuple[str, ...]) -> None:
 def renew(*, nats_dir: str) -> None:
     """Renew the certificates that are past two thirds of their lifetime.
 
-    A cluster's certificate is also renewed if it predates TLS between relays.
+    The command also renews cluster certificates that relays cannot use to authenticate each other.
     """
     folder = open_existing_credentials_folder(nats_dir)
     if folder.list_clusters_without_relay_tls():
