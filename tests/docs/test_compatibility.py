@@ -41,8 +41,9 @@ def test_every_workload_that_works_has_a_test():
 def test_the_conformance_page_explains_every_known_failure():
     causes, total = list(read_known_failures().values()), len(read_tests())
     explanations = sections(CONFORMANCE)
+    bugs = sections(CONFORMANCE, level=2).get("Unexpected failures", "").count("\n- ")
 
-    assert f"**{total - len(causes)} of {total} tests pass" in read_page(CONFORMANCE)
+    assert f"**{total - len(causes) - bugs} of {total} tests pass" in read_page(CONFORMANCE)
     assert explanations.keys() == set(causes)
     for cause, text in explanations.items():
         assert re.search(rf"\b{causes.count(cause)} tests?\b", text), cause
