@@ -188,4 +188,4 @@ async def test_mcs_check_keeps_the_role_of_a_target_that_has_not_joined_yet():
     environment = await read_agent_environment(cluster, "mcs-system")
     facts = ClusterFacts(configured_roles=parse_agent_roles(environment))
 
-    assert " --target-only " in format_reinstall_command(facts)
+    assert " --target " in format_reinstall_command(facts)
