@@ -9,8 +9,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from mcs.commands.cli_support import name_completion
-from mcs.commands.cli_support.namespaces import all_namespaces_option, namespace_option
 from mcs.commands.cli_support.options import (
     at_option,
     format_help_epilog,
@@ -20,6 +18,7 @@ from mcs.commands.cli_support.options import (
     reading_options,
 )
 from mcs.commands.cli_support.output_formats import output_option
+from mcs.commands.cli_support.status_options import status_filter_options
 
 if TYPE_CHECKING:
     from mcs.app.log_source import LogSource
@@ -36,15 +35,7 @@ if TYPE_CHECKING:
     )
 )
 @at_option
-@namespace_option("Show only the pods of this namespace. Default: all namespaces.")
-@all_namespaces_option
-# The variable MCS_CLUSTER may be set for other commands.
-@option_with_env_var(
-    "--cluster NAME",
-    envvar=None,
-    help="Show only this cluster, the pods that run in it, and the Pending pods.",
-    shell_complete=name_completion.clusters,
-)
+@status_filter_options
 @output_option("table", "wide", "json", "yaml")
 @option_with_env_var("--follow", "-f", is_flag=True, help="Play back events from --since to --at.")
 @option_with_env_var(

@@ -6,8 +6,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from mcs.commands.cli_support import name_completion
-from mcs.commands.cli_support.namespaces import all_namespaces_option, namespace_option
 from mcs.commands.cli_support.options import (
     format_help_epilog,
     option_with_env_var,
@@ -15,6 +13,7 @@ from mcs.commands.cli_support.options import (
     reading_options,
 )
 from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
+from mcs.commands.cli_support.status_options import status_filter_options
 
 if TYPE_CHECKING:
     from mcs.app.log_source import LogSource
@@ -30,16 +29,9 @@ if TYPE_CHECKING:
     )
 )
 @output_option("table", "wide", "json", "yaml")
-@namespace_option("Show only the pods of this namespace. Default: all namespaces.")
-@all_namespaces_option
-# The variables MCS_CLUSTER, MCS_AT and MCS_SINCE may be set for other commands.
-@option_with_env_var(
-    "--cluster NAME",
-    envvar=None,
-    help="Show only this cluster, the pods that run in it, and the Pending pods.",
-    shell_complete=name_completion.clusters,
-)
+@status_filter_options
 @option_with_env_var("--watch", "-w", is_flag=True, help="Keep the status up to date.")
+# Ignore the variables MCS_AT and MCS_SINCE, which may be set for other commands.
 @option_with_env_var(
     "--at MOMENT",
     hidden=True,
