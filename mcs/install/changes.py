@@ -95,8 +95,9 @@ def _compare_values(site: InstallationSite) -> list[SettingComparison]:
     return [
         SettingComparison(site.name, name, before.get(name), after.get(name))
         for name in names
-        # `enabled` selects one of the named clusters for these components.
         if name in before | after
+        # The installer deploys these components in only one of the named clusters, so do not
+        # report their `enabled` value as a change in every cluster.
         and name not in {"scheduler.enabled", "ui.enabled", "natsServer.enabled"}
     ]
 

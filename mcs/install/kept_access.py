@@ -134,7 +134,8 @@ async def keep_query_access(
 
 def describe_missing_query_binding(site: InstallationSite) -> str:
     """Return the warning for a cluster that lacks the ClusterRoleBinding for `kubectl mcs`."""
-    # Repeating the recorded groups has no effect, so the user must first clear that value.
+    # Passing the same groups again does not restore the binding, so the user must first clear
+    # `agent.queryGroup`.
     reset = f"mcs install {site.context} --set {_QUERY_GROUP}=null && "
     first = reset if find_value(site.values, _QUERY_GROUP) else ""
     return (

@@ -157,7 +157,8 @@ def configure_nats_connection(
     annotations = get_dict(metadata, "annotations")
     annotations[_NATS_URL_ANNOTATION] = url["value"]
     if "nats" in site.given_values:
-        # The chart's default works in only one cluster, so it stands for the federation's address.
+        # The chart's default URL of NATS works only in the cluster that runs NATS. Replace that
+        # default with the address that all clusters use.
         if (given := get_value(site.given_values, "nats")) not in {"", get_value({}, "nats")}:
             url["value"] = given
     # Keep a URL that an administrator set, such as a wss:// URL, until the address of NATS changes.

@@ -162,7 +162,7 @@ def _simulate_waits(
     arrivals = ArrivalModel(state)
 
     def simulate(requested: Collection[str], level: float) -> FutureSimulation:
-        # The seed leaves out the time, so that a repeated request does not draw other futures.
+        # The seed leaves out the time, so that a repeated request runs the same simulations.
         random = create_seeded_generator(f"forecast/{min(uids)}", round(level * 1000))
         fractions = CorrelatedFractions(random, correlation, level)
         jobs = arrivals.generate_arrivals(random)

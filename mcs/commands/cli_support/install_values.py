@@ -69,7 +69,8 @@ def add_values(options: InstallOptions, given: Values) -> InstallOptions:
         parent, flag = values.get(group, {}) if group else values, getattr(options, field)
         if key in parent and (flag is None or flag is False or flag == ()):
             fields[field] = get_value(values, name)
-        # The groups are also recorded, so that repeating them does not restore revoked access.
+        # Keep `agent.queryGroup` among the recorded values. A later run with the same groups then
+        # does not recreate a binding that an administrator has deleted.
         if field != "query_groups" or flag:
             parent.pop(key, None)
     agent = values.get("agent", {})

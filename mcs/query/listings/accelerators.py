@@ -57,7 +57,8 @@ def matches_model(word: str, model: str) -> bool:
 
     For example, `a10` does not match `NVIDIA-A100`, and `l4` does not match `NVIDIA-L40S`.
     """
-    # The word `gpu` stands for the resources of whole GPUs, but also occurs in the names of shares.
+    # The input `gpu` selects whole GPUs by their resource name. Do not match it against models,
+    # because the models of partial GPUs can contain that word too.
     if word.lower() == "gpu" or "/" in model:
         return False
     return bool(re.search(rf"(?<![a-z0-9]){re.escape(word.lower())}(?![a-z0-9])", model.lower()))

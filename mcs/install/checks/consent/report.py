@@ -60,7 +60,8 @@ def _format_result(result: AbilityResult) -> Iterator[StyledText]:
     start = build_text(
         result.ability.ljust(_ABILITY_WIDTH), style(result.state.ljust(_STATE_WIDTH))
     )
-    # Start with the cause of the state. A granted label next to "missing" would seem to be missing.
+    # Print the finding that determines the state first. Otherwise, a label that exists could appear
+    # next to the word "missing".
     for cluster, finding in sorted(result.findings, key=lambda each: each[1].state != result.state):
         note = "" if finding.state is result.state else f" ({finding.state})"
         yield build_text("  ", start, f"{cluster}{note}: {finding.text}")
