@@ -64,8 +64,8 @@ def _refuse_kustomization(
             "apply only if all start",
         ),
         notes="Exit codes: 0 if all pods would start now, 10 if some would wait, 11 if some could "
-        "not run in any cluster, 12 if mcs cannot tell. If several codes apply, 11 takes "
-        "precedence over 12, and 12 over 10.",
+        "not run in any cluster, 12 if mcs cannot tell. If the pods have different results, the "
+        "order of precedence is 11, 12, 10.",
     )
 )
 @option_with_env_var(
@@ -131,7 +131,7 @@ def ask(
     The input can be anything that `kubectl apply --filename` reads from files. If a pod would not
     start, the output gives the reason for each cluster. The command creates no pods.
 
-    The command assumes that you would create the pods in the cluster of your kubeconfig context.
+    Your kubeconfig context determines the source cluster of the pods.
 
     Without NATS credentials, the command uses your kubeconfig. You then need permission to list the
     pods in the namespace of the manifest.

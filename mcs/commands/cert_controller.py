@@ -43,7 +43,7 @@ from mcs.commands.cli_support.processes import (
 def cert_controller(**options: Any) -> None:
     """Manage the certificates of the agents' webhooks and virtual nodes.
 
-    This controller runs separately so that the agents need fewer RBAC permissions.
+    This controller is separate from the agent, which therefore needs fewer RBAC permissions.
     """
     from mcs.app.cert_controller import run_cert_controller
 

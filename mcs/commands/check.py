@@ -30,9 +30,8 @@ _MCS_NAMESPACE: Final = "mcs-system"
         ("mcs check -n ml", "show what the pods of ml may do in other clusters"),
         ("mcs check --context kind-c1", "check NATS, the event log and only this cluster"),
         ("mcs check -o json | jq '.[] | select(.level != \"ok\")'", ""),
-        notes="The exit code is 9 if a check fails. With --namespace, the exit code is also 9 if "
-        "no other cluster accepts pods from that namespace. Warnings do not affect the "
-        "exit code.",
+        notes="The exit code is 9 if a check fails. The check of a namespace (--namespace) fails "
+        "if no other cluster accepts its pods. Warnings do not affect the exit code.",
     )
 )
 @nats_options

@@ -52,9 +52,10 @@ def uncordon(*, name: str, by: str, **options: Any) -> None:
     short_help="Remove a dead cluster and release its pods.",
     epilog=format_help_epilog(
         ("mcs cluster remove c2 --confirm-dead", ""),
-        notes="If the removed cluster comes back, its agent rejoins the federation and deletes the "
-        "leftover delegates. If the cluster was away for longer than the event log keeps events, "
-        "you might have to delete those delegates yourself.",
+        notes="If the removed cluster comes back, its agent rejoins the federation. The agent then "
+        "deletes the delegates that remain in that cluster. After a long outage, the event log "
+        "might no longer have a record of those delegates. In that case, delete the delegates "
+        "yourself.",
     ),
 )
 @nats_options
@@ -69,8 +70,8 @@ def remove(*, name: str, by: str, confirm_dead: bool, **options: Any) -> None:
     mcs deletes the remote pods that ran in the dead cluster, so that their controllers create
     replacements. mcs also deletes the pods that the dead cluster had sent to other clusters.
 
-    No claim or volume is deleted. Without --confirm-dead, the command changes nothing, and lists
-    the PersistentVolumeClaims that the removal would make unusable.
+    No claim or volume is deleted, but some PersistentVolumeClaims can become unusable. To list
+    those claims first, run the command without --confirm-dead. The command then changes nothing.
     """
     from mcs.app.operator_commands import preview_cluster_removal
 
@@ -98,8 +99,8 @@ _switch_options = combine_options(
     short_help="Switch mcs off in an incident.",
     epilog=format_help_epilog(
         ("mcs cluster off kind-c1 kind-c2", ""),
-        notes="If an agent is down, pass the contexts of all clusters, so that the command can "
-        "check that no pod would run twice.",
+        notes="If an agent is down, pass the contexts of all clusters. The command can then check "
+        "whether a Pending pod has already started in another cluster.",
     ),
 )
 @_switch_options
@@ -107,8 +108,8 @@ def off(**options: Any) -> None:
     """Switch mcs off in an incident. Running pods keep running.
 
     mcs stops sending pods to or from the named clusters. Elected pods that are new or still Pending
-    start in their source cluster, as ordinary pods. Gangs, and pods that must run in another
-    cluster, do not start.
+    start in their source cluster, as ordinary pods. Gangs stay Pending, and so do pods that require
+    another cluster.
 
     The command needs only an administrator's kubeconfig, and works while mcs or NATS is down.
     """

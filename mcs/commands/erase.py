@@ -19,8 +19,8 @@ from mcs.commands.cli_support.options import (
     epilog=format_help_epilog(
         ("mcs export /backup/mcs", "first export any history that you must keep"),
         ("mcs erase --confirm", ""),
-        notes="The current status of existing pods is not erased. If a pod's status contains "
-        "sensitive data, delete the pod before you run this command.",
+        notes="The event log keeps the latest status of every pod that still exists. If a pod's "
+        "status contains sensitive data, delete the pod before you run this command.",
     )
 )
 @nats_options

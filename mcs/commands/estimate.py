@@ -118,10 +118,10 @@ def estimate(
     seed: int,
     output: str,
 ) -> None:
-    """Simulate a workload on a federation and on separate clusters.
+    """Simulate a workload to compare a federation with separate clusters.
 
     No cluster is needed. The result shows how long pods wait, how well nodes are utilized, and how
-    many fewer nodes a federation needs than separate clusters.
+    many nodes a federation would save.
 
     WORKLOAD is the name of a synthetic model: steady, bursts, diurnal or heavy-tail. To simulate a
     recorded workload instead, pass a CSV file of nodes and a CSV file of pods. To state which

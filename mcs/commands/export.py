@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 )
 @click.argument("target", metavar="FOLDER", type=click.Path(file_okay=False, path_type=Path))
 def export(*, target: Path, parquet: bool, **options: Any) -> None:
-    """Copy the event log to FOLDER, as compressed JSON lines with a manifest.
+    """Copy the event log to FOLDER, as compressed JSON Lines files with an index file.
 
     Running the command again adds only the new events, and resumes an interrupted export.
     """

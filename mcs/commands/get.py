@@ -52,8 +52,8 @@ _LIMITED_OPTIONS: Final = {
         ("mcs get claims -A --cluster c2", "show the volumes that c2 stores"),
         ("mcs get clusters", "show the free capacity"),
         ("mcs get nodes --resource a100", "show which nodes have free A100s"),
-        notes="With only a kubeconfig, you can list the pods and claims of the namespaces in which "
-        "you may run `kubectl get pods`. To list nodes or clusters, you need NATS credentials.",
+        notes="A kubeconfig is enough to list pods and claims. You see the namespaces in which you "
+        "may run `kubectl get pods`. To list nodes or clusters, you need NATS credentials.",
     )
 )
 @click.argument(
@@ -146,9 +146,9 @@ def get(
     their total CPU, memory and accelerators. Capacity that is reserved for a Pending pod does not
     count as free.
 
-    As in kubectl, you can write `po` for pods, `pvc` for claims, `no` for nodes, and `pod/NAME`
-    for `pods NAME`. The name of a pod or a claim can also be NAMESPACE/NAME, and the name of a node
-    can be CLUSTER/NAME.
+    As in kubectl, you can write `po` for pods, `pvc` for claims, `no` for nodes, and `pod/NAME` for
+    `pods NAME`. To name a pod or claim in another namespace, write NAMESPACE/NAME. To name a node
+    in a specific cluster, write CLUSTER/NAME.
     """
     from mcs.commands.cli_support.listing_output import ListingPrinter
     from mcs.commands.cli_support.listings_through_cluster import print_through_cluster

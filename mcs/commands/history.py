@@ -40,7 +40,7 @@ from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
 def history(
     *, pod: tuple[str, ...], namespace: str, cluster: str, at: str, output: str, **options: Any
 ) -> None:
-    """Show all events of a pod with the time between them, and the duration of each stage.
+    """Show a timeline of a pod's events, and how long each step took.
 
     Name a pod as NAME, pod/NAME or NAMESPACE/NAME. For a workload such as job/NAME, the command
     shows the workload's pods.

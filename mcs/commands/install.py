@@ -55,8 +55,8 @@ def _hide_replaced_options(command: click.Command) -> click.Command:
         ("mcs install c1 --set scheduler.policy.score=binpack", "change a setting"),
         ("mcs install c1 c2 -f values.yaml --dry-run", "show what would change"),
         notes="Run the command again to change a setting, to add a cluster, or to repair or "
-        "upgrade an installation. Settings that you omit keep their current values. The command "
-        "does not restore namespace labels or RoleBindings that you removed to revoke access.",
+        "upgrade an installation. Settings that you omit keep their current values. If you revoked "
+        "access by removing a namespace label or a RoleBinding, that access stays revoked.",
     )
 )
 @click.option(
@@ -181,11 +181,12 @@ def install(
     CONTEXT is a context in your kubeconfig. Use NAME=CONTEXT to give the cluster a different name.
     Each cluster gets an agent. As a final test, each cluster sends a small pod to another cluster.
 
-    A new installation puts NATS and the scheduler in the first cluster that you name, and later
-    runs leave them there. The command starts a new installation if it finds no NATS credentials in
-    the folder --nats-dir. If that folder has credentials for a NATS server that you run yourself,
-    the command uses your server. It then installs a scheduler unless the federation already has
-    one.
+    The command looks for NATS credentials in the folder --nats-dir. If it finds none, it installs
+    NATS and the scheduler in the first cluster that you name. Running the command again never moves
+    NATS or the scheduler.
+
+    If you run NATS yourself, put your server's credentials in the folder --nats-dir. The command
+    then uses your server, and installs a scheduler if the federation has none.
 
     To change a scheduler setting, pass the context of the cluster that runs the scheduler.
     """

@@ -76,7 +76,8 @@ def init(
 ) -> None:
     """Create a CA, the configuration of nats-server, and credentials.
 
-    Credentials are created for each CLUSTER, and for one scheduler, operator, auditor and admin.
+    Each CLUSTER gets its own credentials. The command also creates credentials for the roles
+    `scheduler`, `operator`, `auditor` and `admin`.
     """
     folder = resolve_credentials_folder(nats_dir)
     exists = folder.exists()
@@ -144,7 +145,8 @@ def remove(*, nats_dir: str, role: str, names: tuple[str, ...]) -> None:
 def renew(*, nats_dir: str) -> None:
     """Renew the certificates that are past two thirds of their lifetime.
 
-    The command also replaces older cluster certificates that do not support TLS between relays.
+    Cluster certificates from early versions of mcs do not support TLS between relays. The command
+    replaces those certificates too.
     """
     folder = open_existing_credentials_folder(nats_dir)
     if folder.list_clusters_without_relay_tls():

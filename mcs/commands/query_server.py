@@ -30,9 +30,9 @@ from mcs.commands.cli_support.processes import (
 def query_server(**options: Any) -> None:
     """Answer the queries of users who have only a kubeconfig.
 
-    When a user without NATS credentials runs `kubectl mcs get pods`, `kubectl mcs why` or `kubectl
-    mcs ask`, the agent of the user's cluster forwards the query to this process. Users get answers
-    only about namespaces in which RBAC lets them list pods.
+    The query server answers `kubectl mcs get pods`, `kubectl mcs why` and `kubectl mcs ask`. It
+    receives each query through the agent in the user's cluster. Users get answers only about
+    namespaces in which RBAC lets them list pods.
 
     Scheduling does not depend on the query server.
     """

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     "pod", metavar="POD", nargs=-1, required=True, shell_complete=name_completion.deleted_pods
 )
 def release(*, pod: tuple[str, ...], namespace: str, cluster: str, by: str, **options: Any) -> None:
-    """Finish the deletion of a pod without waiting for its delegate.
+    """Finish deleting a remote pod, even though its containers might still be running.
 
     Use this command if a pod is stuck in Terminating because its target cluster is unreachable.
     When the target comes back, its agent deletes the delegate.

@@ -34,7 +34,7 @@ def streams() -> None:
         ("mcs streams apply", ""),
         ("mcs streams apply --replicas 3", "for a cluster of three NATS servers"),
         ("mcs streams apply --change", "also correct settings of existing streams"),
-        notes="The exit code is 6 if a stream still differs from the required settings.",
+        notes="The exit code is 6 if a stream has incorrect settings when the command finishes.",
     ),
 )
 @nats_options
@@ -47,10 +47,11 @@ def streams() -> None:
     help="Correct the settings of existing streams, unless that could lose data.",
 )
 def apply(*, replicas: int, change: bool, **options: Any) -> None:
-    """Create the streams OBSERVATIONS and DECISIONS and the snapshot store.
+    """Set up NATS to store the event log.
 
-    If the streams already exist, the command compares their settings with those that mcs requires.
-    It never deletes anything.
+    The command creates the streams OBSERVATIONS and DECISIONS, and a store for snapshots of the
+    scheduler's state. If the streams already exist, the command compares their settings with those
+    that mcs requires. It never deletes anything.
     """
     applied = asyncio.run(_apply(pop_log_source(options, "admin"), replicas, change=change))
     click.echo(f"nats-server {applied.server_version}")

@@ -41,8 +41,8 @@ if TYPE_CHECKING:
 def trace(*, since: str, follow: bool, **options: Any) -> None:
     """Build traces of pods from the event log, and send them to an OpenTelemetry collector.
 
-    The trace ID is the pod's UID. Each stage of the pod's life, such as waiting or running, becomes
-    a span when the stage ends.
+    The trace ID is the pod's UID. A trace has one span for each stage, such as waiting or running.
+    A span is sent after its stage has ended.
 
     To send only the trace of one pod, give POD as NAME, pod/NAME or NAMESPACE/NAME.
     """

@@ -38,8 +38,9 @@ from mcs.commands.cli_support.options import (
 def uninstall(*, clusters: tuple[str, ...], nats_dir: str, delete_pods: bool) -> None:
     """Remove mcs and its objects from clusters, but keep your volumes.
 
-    If `mcs install` deployed NATS in one of the clusters, the command also deletes NATS, the event
-    log and all credentials. Otherwise, the remaining clusters continue to work as a federation.
+    `mcs install` normally deploys NATS in one cluster. Uninstalling mcs from that cluster also
+    deletes NATS, the event log and all credentials. If you uninstall mcs from any other cluster,
+    the rest of the federation keeps working.
     """
     from mcs.commands.cli_support.progress import InstallProgressDisplay
     from mcs.errors import ClusterError, LogError, NotReady

@@ -24,10 +24,9 @@ EXIT_INCOMPLETE: Final = 4
         ("mcs verify", ""),
         ("mcs verify --log /backup/mcs", "an exported event log"),
         ("mcs verify --expect 412:3f0c…:10233:9be1…", "compare with a saved checkpoint"),
-        notes="The exit code is 7 if the event log was changed. The exit code is 8 if no "
-        "difference was found, but some decisions could not be recomputed. A decision cannot be "
-        "recomputed if another version of mcs made it, or if the events that led to it were "
-        "deleted.",
+        notes="The exit code is 7 if the event log was changed. The exit code is 8 if all checks "
+        "passed, but some decisions were skipped. The command skips decisions that another version "
+        "of mcs made. It also skips decisions that depend on deleted events.",
     )
 )
 @reading_options

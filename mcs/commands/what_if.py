@@ -87,11 +87,11 @@ def what_if(
     output: str,
     **options: Any,
 ) -> None:
-    """Simulate the pods in the event log with another policy, capacity or load.
+    """Simulate how your past pods would run with another policy, capacity or load.
 
-    The simulation uses the real scheduler code, and each pod runs for as long as it really did. To
-    see how accurate the simulation is, run the command without options. The event log and the
-    clusters are not changed.
+    The simulation uses the real scheduler code, and takes each pod's run time from the event log.
+    To check the simulation against what really happened, run the command without options. The event
+    log and the clusters are not changed.
 
     To simulate a synthetic workload or pods from a CSV file, use `mcs estimate`.
     """

@@ -76,7 +76,8 @@ def why(
     The output starts with a summary and a suggested fix. The output then shows whether the pod fits
     in each cluster, followed by the pod's history and the related events.
 
-    The pod's history, its events, --cluster and --compare require NATS credentials or an export.
+    To see the history and the events, you need NATS credentials or an export. The options --cluster
+    and --compare have the same requirement.
     """
     from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
     from mcs.query.explain_by_name import explain_by_name, explain_through_cluster

@@ -32,8 +32,9 @@ For values such as `5m` or `yesterday`, see [Times and durations](times.md).
 VARIABLES = """\
 ## Environment variables
 
-You can set an option with an environment variable, unless this page marks the option with †.
+You can set most options with environment variables.
 For example, `MCS_NATS_DIR` sets `--nats-dir`, and `MCS_LOST_AFTER` sets `--lost-after`.
+Options marked with † have no environment variable.
 
 - An option on the command line overrides the variable.
 - For an option without a value, such as `--json`, set the variable to `true`.
