@@ -41,6 +41,7 @@ RELAY_SELECTOR_LABELS: Final = {
 DNS_SERVER: Final = ServiceName("_mcs", "dns")
 """The original of the alias for the DNS server. No Service can have this namespace."""
 DNS_PORT: Final = 53
+DNS_PORT_RANGE: Final = range(DNS_PORT, DNS_PORT + 1)
 DNS_SERVER_LABELS: Final = {"mcs/dns": "true"}
 """The label of the relay pods that run a DNS server, which the pods of earlier versions lack."""
 

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from mcs.networking.alias_services import DNS_PORT
+from mcs.networking.alias_services import DNS_PORT_RANGE
 from mcs.networking.network_policies import (
     ALL_PORTS,
     IngressClient,
@@ -159,6 +159,6 @@ def _intersect(leaving: Iterable[PortRange], entering: Iterable[PortRange]) -> I
     for (protocol, egress), (other, ingress) in itertools.product(leaving, entering):
         common = range(max(egress.start, ingress.start), min(egress.stop, ingress.stop))
         # Most egress policies allow DNS to any address, which is not meant for this server.
-        is_for_dns = egress == range(DNS_PORT, DNS_PORT + 1) and ingress != egress
+        is_for_dns = egress == DNS_PORT_RANGE and ingress != egress
         if protocol == other and common and not is_for_dns:
             yield protocol, common

@@ -63,7 +63,8 @@ class ClientAuthorizer:
             return False
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(REFUSED_WAIT_S):
-                # A refusal is final only if the address has one pod, which is not terminating.
+                # The client may be a new pod that has not reported its address yet. Keep waiting
+                # unless the address belongs to exactly one pod, and that pod is not terminating.
                 while [each.deadline_s for each in pods] != [None]:
                     await self._wait_for_change(address)
                     before, pods = pods, [*self._pods.list_at(address)]

@@ -15,7 +15,7 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Service
 from mcs.kubernetes.objects.shared_services import HEADLESS
 from mcs.names import ALIAS_PORTS, RELAY_APP
-from mcs.networking.alias_services import DNS_PORT, DNS_SERVER_LABELS
+from mcs.networking.alias_services import DNS_PORT_RANGE, DNS_SERVER_LABELS
 from mcs.networking.cilium_policies import (
     denies_other_egress,
     evaluate_cilium_policies,
@@ -79,12 +79,7 @@ class DnsAccessChecker:
         specs = self._select_cilium_specs(pod)
         if any(rule.get("toFQDNs") for each in specs for rule in each.get("egress") or ()):
             return FQDN_RULES
-        is_allowed = all(
-            self._reaches_relay(pod, port, protocol)
-            for port in (ALIAS_PORTS[0], ALIAS_PORTS[-1])
-            for protocol in ("UDP", "TCP")
-        )
-        return "" if is_allowed else BLOCKED
+        return "" if self._reaches_relay(pod, specs) else BLOCKED
 
     def may_reach(self, namespace: str, labels: Labels, service: Service) -> bool:
         """Return False only if NetworkPolicies block a delegate's egress to a target's Service."""
@@ -99,24 +94,34 @@ class DnsAccessChecker:
             backend._replace(has_unknown_labels=True),
             named_ports=None,
         )
-        allowed = [ports for _, ports in possible if ports != range(DNS_PORT, DNS_PORT + 1)]
+        allowed = [ports for _, ports in possible if ports != DNS_PORT_RANGE]
         served = [port.target_port or port.port for port in spec.ports or ()]
         if spec.cluster_ip == HEADLESS or any(isinstance(port, str) for port in served):
             return bool(allowed)
         return any(port in ports for port in served for ports in allowed)
 
-    def _reaches_relay(self, pod: IngressClient, port: int, protocol: str) -> bool:
+    def _reaches_relay(self, pod: IngressClient, cilium_specs: list[Spec]) -> bool:
         cilium, policies = self._policies.cilium, self._select_policies(pod)
         relay = self._policies.describe_pod("", self._namespace, build_app_labels(RELAY_APP))
         relay = relay._replace(matches_ip_blocks=not cilium.is_active)
-        if specs := self._select_cilium_specs(pod):
-            own = cilium.list_policies(pod.namespace)
-            verdict = evaluate_cilium_policies(own, "Egress", pod, relay, [port], protocol=protocol)
-            if verdict is not None:
-                return verdict
-            if not policies:
-                return not any(map(denies_other_egress, specs))
-        return is_egress_allowed(policies, pod.namespace, relay, port, protocol=protocol)
+        cilium_policies = cilium.list_policies(pod.namespace)
+
+        def is_allowed(port: int, protocol: str) -> bool:
+            if cilium_specs:
+                verdict = evaluate_cilium_policies(
+                    cilium_policies, "Egress", pod, relay, [port], protocol=protocol
+                )
+                if verdict is not None:
+                    return verdict
+                if not policies:
+                    return not any(map(denies_other_egress, cilium_specs))
+            return is_egress_allowed(policies, pod.namespace, relay, port, protocol=protocol)
+
+        return all(
+            is_allowed(port, protocol)
+            for port in (ALIAS_PORTS[0], ALIAS_PORTS[-1])
+            for protocol in ("UDP", "TCP")
+        )
 
     def _select_policies(self, pod: IngressClient) -> list[Spec]:
         specs = self._policies.get_policies(pod.namespace)
