@@ -312,6 +312,16 @@ class RequestReplyClient(Protocol):
         """
 
 
+class BorrowingReceiver(msgspec.Struct, frozen=True):
+    """A receiver that uses a message only during its call, so that a bus need not copy the data."""
+
+    function: Callable[[str, bytes | memoryview], None]
+
+    def __call__(self, subject: str, data: bytes) -> None:
+        """Receive a message."""
+        self.function(subject, data)
+
+
 class MessageBus(RequestReplyClient, Protocol):
     """Request-reply messaging, plus messages that get no response and may be lost."""
 

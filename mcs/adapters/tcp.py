@@ -95,20 +95,22 @@ class SocketConnection:
         Raises:
             Unavailable: The connection broke.
         """
-        # Wait even if data is available, so that a fast connection lets other tasks run.
         while self._received is None:
             descriptor = self._get_descriptor()
             # The caller has passed the previous chunk on.
             self._sizer.release()
             self._readable = self._loop.create_future()
-            if self._is_watched:
-                # After a TCP reset, uvloop calls `_receive` only once. That call may have read
-                # earlier data and not the reset, so read again instead of waiting forever.
-                self._receive()
-            else:
-                self._is_watched = True
-                self._loop.add_reader(descriptor, self._receive)
-            await (asyncio.sleep(0) if self._readable.done() else self._readable)
+            # Data is often waiting already. Also, uvloop calls `_receive` only once after a TCP
+            # reset, and that call may have read earlier data and not the reset.
+            self._receive()
+            if not self._readable.done():
+                if not self._is_watched:
+                    self._is_watched = True
+                    self._loop.add_reader(descriptor, self._receive)
+                await self._readable
+            elif self._received:
+                # A fast connection must let other tasks run.
+                await asyncio.sleep(0)
         received, self._received = self._received, None
         if isinstance(received, OSError):
             raise self._fail(received) from received
@@ -167,8 +169,7 @@ class SocketConnection:
         if (descriptor := self._socket.fileno()) < 0:
             return False
         self._failure = self._failure or reason
-        if self._is_watched:
-            self._loop.remove_reader(descriptor)
+        self._stop_watching()
         if self._writable is not None:
             self._loop.remove_writer(descriptor)
         self._socket.close()
@@ -210,8 +211,9 @@ class SocketConnection:
         self._readable.set_result(None)
 
     def _stop_watching(self) -> None:
-        self._is_watched = False
-        self._loop.remove_reader(self._socket.fileno())
+        if self._is_watched:
+            self._is_watched = False
+            self._loop.remove_reader(self._socket.fileno())
 
     async def _wait_until_writable(self) -> None:
         descriptor = self._get_descriptor()
@@ -287,7 +289,7 @@ class SystemTcpNetwork:
         except (OSError, OverflowError) as error:
             raise BadSettings(f"cannot listen on port {port}: {error}") from error
         loop = asyncio.get_running_loop()
-        tasks: set[asyncio.Task[None]] = set()
+        tasks: dict[asyncio.Task[None], SocketConnection] = {}
 
         def watch() -> None:
             if listener.fileno() >= 0:
@@ -307,9 +309,8 @@ class SystemTcpNetwork:
                 return
             connection = SocketConnection(client, self._pool)
             task = loop.create_task(serve_client(accept, connection, address[0]))
-            tasks.add(task)
-            task.add_done_callback(tasks.discard)
-            task.add_done_callback(lambda _: connection.abort())
+            tasks[task] = connection
+            task.add_done_callback(lambda done: tasks.pop(done).abort())
 
         with listener:
             listener.setblocking(False)

@@ -316,7 +316,8 @@ class TunnelConnection:
                 self.break_off(ReplicaDraining(f"the peer in cluster {cluster} is shutting down"))
             case RecordKind.RESET:
                 self.break_off(Unavailable(f"the connection was reset in cluster {cluster}"))
-        self._notify()
+        if record.kind != RecordKind.CREDIT or self._unsent:
+            self._notify()
         if self._unsent or self.has_ended:
             self._schedule(self)
 
@@ -332,12 +333,15 @@ class TunnelConnection:
         if self._credit_to_return:
             records.append(Record(RecordKind.RETURN_CREDIT, self.id, self._credit_to_return))
         self._credit_to_grant = self._credit_to_return = 0
-        data = self._take_unsent(min(max_bytes, self._credit)) if self._unsent else b""
-        if data:
+        if self._unsent and self._credit:
+            was_congested = self._is_congested
+            data = self._take_unsent(min(max_bytes, self._credit))
+            size_bytes += len(data)
             records.append(Record(RecordKind.DATA, self.id, 0, data))
             self._credit -= len(data)
             COUNTERS["tunnel_sent_bytes", self._budget.cluster] += len(data)
-            if not self._is_congested:
+            # Only a writer can be waiting for this change. Do not wake the reader for every write.
+            if was_congested and not self._is_congested:
                 self._notify()
         if self._unsent and self._credit:
             self._schedule(self)
@@ -346,7 +350,7 @@ class TunnelConnection:
             size_bytes += len(self._ending.data)
             self._ending = None
         self._release_if_ended()
-        return size_bytes + len(data)
+        return size_bytes
 
     def release_unused(self) -> None:
         """Give up what the connection has stopped using. The session calls this periodically."""
@@ -392,7 +396,7 @@ class TunnelConnection:
         recent = self._traffic.estimate(self._clock.monotonic())
         wanted = min(INITIAL_WINDOW_BYTES + min(recent, available), MAX_WINDOW_BYTES)
         # Grant in large steps, because each grant can cost a NATS message.
-        if (credit := wanted - self._window) >= wanted // 8:
+        if (credit := wanted - self._window) >= wanted // 5:
             self._resize_window(credit)
             self._peer_credit += credit
             self._credit_to_grant += credit

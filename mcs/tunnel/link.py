@@ -171,9 +171,10 @@ class ReliableLink:
         self._traffic.add(size_bytes, self.heard_s)
         self._total_traffic.add(size_bytes, self.heard_s)
         self._bytes_to_acknowledge += size_bytes
-        # Acknowledge only every third large frame, to save NATS messages. The peer can keep
-        # sending, because its window has room for eight such frames.
-        due_bytes = 3 * size_bytes if size_bytes > FRAME_BYTES * 2 // 3 else _ACKNOWLEDGE_BYTES
+        # Acknowledge only every fourth large frame, to save NATS messages. The peer can keep
+        # sending, because its window has room for eight such frames. Usually, a frame that grants
+        # credit carries the acknowledgement earlier.
+        due_bytes = 4 * size_bytes if size_bytes > FRAME_BYTES * 2 // 3 else _ACKNOWLEDGE_BYTES
         self.is_frame_due |= self._bytes_to_acknowledge >= due_bytes
         return frame.records
 

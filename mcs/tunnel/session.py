@@ -162,7 +162,7 @@ class TunnelSession:
         if self._link.has_peer_left:
             self.end(f"the process in cluster {cluster} that carried the connection has stopped")
         # An acknowledgement can make room for the connections that are waiting.
-        if self._ready or self._refusals or self._link.is_frame_due or self._link.has_lost_batches:
+        if self._has_work():
             self._wake.set()
 
     def end(self, reason: str) -> None:
@@ -185,7 +185,8 @@ class TunnelSession:
         try:
             while not self.end_reason:
                 self._wake.clear()
-                if (message := self._link.build_frame(self._collect)) is None:
+                message = self._link.build_frame(self._collect) if self._has_work() else None
+                if message is None:
                     await self._wake.wait()
                     continue
                 await self._publish(message)
@@ -199,6 +200,10 @@ class TunnelSession:
                 watcher.cancel()
             self.end("the tunnel has stopped")
             await self._publish(self._link.end())
+
+    def _has_work(self) -> bool:
+        link = self._link
+        return bool(self._ready or self._refusals or link.is_frame_due or link.has_lost_batches)
 
     async def _watch(self) -> None:
         """Trigger the heartbeats, and end the session when it is silent or unused."""

@@ -21,7 +21,14 @@ from typing import Any, Final
 
 from mcs.errors import LogError, NoAnswer, Refused, Unavailable
 from mcs.events import subjects
-from mcs.ports import Clock, ClusterCertificate, DuplexConnection, MessageBus, Sealing
+from mcs.ports import (
+    BorrowingReceiver,
+    Clock,
+    ClusterCertificate,
+    DuplexConnection,
+    MessageBus,
+    Sealing,
+)
 from mcs.runtime.counters import COUNTERS
 from mcs.tunnel.connection import ReplicaDraining, TunnelConnection
 from mcs.tunnel.handshake import AgreedSession, Handshaker, KeyFinder, build_step_subject
@@ -215,9 +222,10 @@ class Tunnels:
         """Carry connections until cancelled, and then reset the connections that remain."""
         frames = self._build_subject(self._cluster, "*", self.address)
         handshakes = self._build_subject(self._cluster, "*")
+        receiver = BorrowingReceiver(self._receive)
         async with contextlib.AsyncExitStack() as stack:
             stack.push_async_callback(
-                await self._subscribe(lambda: self._bus.subscribe(frames, self._receive))
+                await self._subscribe(lambda: self._bus.subscribe(frames, receiver))
             )
             if self._handshaker.tls.get_offered_role():
                 steps = build_step_subject(handshakes, self.address)
@@ -409,7 +417,7 @@ class Tunnels:
                 raise Refused(f"cluster {cluster} already has {MAX_SESSIONS} sessions")
             evicted.end(f"there are too many sessions with cluster {cluster}")
 
-    def _receive(self, subject: str, message: bytes) -> None:
+    def _receive(self, subject: str, message: bytes | memoryview) -> None:
         sessions = self._sessions.get(subjects.get_request_sender(subject))
         if sessions and len(message) > HEADER.size:
             id, counter = HEADER.unpack_from(message)

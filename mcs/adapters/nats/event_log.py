@@ -56,7 +56,7 @@ from mcs.adapters.nats.tolerant_client import ResilientNatsClient, cancel_until_
 from mcs.adapters.nats.transports import describe_connection_error
 from mcs.errors import AppendRejected, BadSettings, LogError, Unavailable, Uncertain
 from mcs.events.subjects import to_outgoing_request_subject
-from mcs.ports import StoredMessage, Stream, StreamInfo
+from mcs.ports import BorrowingReceiver, StoredMessage, Stream, StreamInfo
 
 logger = logging.getLogger(__name__)
 
@@ -271,9 +271,14 @@ class JetStream:
         self, subject: str, receive: Callable[[str, bytes], None]
     ) -> Callable[[], Awaitable[None]]:
         """Call `receive` for each message on a subject, and return a function to stop."""
-        receiver = ImmediateReceiver(
-            lambda incoming, data: receive(to_outgoing_request_subject(incoming), data)
-        )
+
+        def deliver(incoming: str, data: bytes | memoryview) -> None:
+            if isinstance(receive, BorrowingReceiver):
+                receive.function(to_outgoing_request_subject(incoming), data)
+            else:
+                receive(to_outgoing_request_subject(incoming), bytes(data))
+
+        receiver = ImmediateReceiver(deliver)
         return await subscribe_to_messages(self.connection, subject, receiver.receive_queued)
 
     async def close(self) -> None:

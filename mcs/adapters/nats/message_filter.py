@@ -30,17 +30,18 @@ class ImmediateReceiver:
     """The receiver of a subscription that needs only the subject and the data, and never waits.
 
     Subscribe with `receive_queued` as the callback. `ResilientNatsClient` recognizes that method,
-    and instead calls `receive` as soon as a message arrives.
+    and instead calls `receive` as soon as a message arrives. The data is valid only during the
+    call.
     """
 
-    def __init__(self, receive: Callable[[str, bytes], None]) -> None:
+    def __init__(self, receive: Callable[[str, bytes | memoryview], None]) -> None:
         self._receive = receive
 
     async def receive_queued(self, message: Msg) -> None:
         """Receive a message from a subscription's queue."""
         self.receive(message.subject, message.data)
 
-    def receive(self, subject: str, data: bytes) -> None:
+    def receive(self, subject: str, data: bytes | memoryview) -> None:
         """Call the function. Log its errors, which would otherwise break the connection to NATS."""
         try:
             self._receive(subject, data)
@@ -66,7 +67,10 @@ class MessageFilter(asyncio.BufferedProtocol):
         find_receiver: Callable[[int], ImmediateReceiver | None],
         tcp_socket: socket.socket | None = None,
     ) -> None:
-        self._socket = tcp_socket
+        # The socket of a uvloop transport is only a wrapper, whose `setsockopt` is slow.
+        self._socket = None
+        with contextlib.suppress(OSError):
+            self._socket = tcp_socket and tcp_socket.dup()
         self._wake_bytes = 1
         self._inner = inner
         self._find_receiver = find_receiver
@@ -110,6 +114,8 @@ class MessageFilter(asyncio.BufferedProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Forward the end of the connection."""
+        if self._socket is not None:
+            self._socket.close()
         self._inner.connection_lost(exc)
 
     def pause_writing(self) -> None:
@@ -136,7 +142,7 @@ class MessageFilter(asyncio.BufferedProtocol):
                 return end
             if receiver := self._find_receiver(int(fields[1])):
                 header_bytes = int(fields[-2]) if kind == b"HMSG" else 0
-                data = bytes(self._view[content_start + header_bytes : content_end])
+                data = self._view[content_start + header_bytes : content_end]
                 receiver.receive(fields[0].decode(errors="replace"), data)
                 return end
         self._inner.data_received(bytes(self._view[start:end]))

@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import binascii
 import functools
+import io
 import secrets
 from collections.abc import Callable
 from typing import Final
@@ -26,6 +27,8 @@ _SUITE: Final = Suite(KEM.X25519, KDF.HKDF_SHA256, AEAD.CHACHA20_POLY1305)
 _KEY_BYTES: Final = 32
 _TAG_BYTES: Final = 16
 _NONCE_BYTES: Final = 12
+# Up to this size, copying a message is cheaper than avoiding the copy.
+_MAX_COPIED_BYTES: Final = 64 * 1024
 # AES-GCM is safe only for a few hundred GiB with one key (RFC 8446, section 5.5). This many
 # messages of up to 1 MiB hold at most 64 GiB.
 MESSAGES_PER_AES_KEY: Final = 2**16
@@ -113,7 +116,7 @@ class AeadCipher:
 
     Args:
         get_aead: Returns the algorithm with the key for a counter.
-        output: The memory into which the cipher writes.
+        output: The memory into which the cipher decrypts.
     """
 
     def __init__(
@@ -124,9 +127,13 @@ class AeadCipher:
 
     def encrypt(self, counter: int, data: bytes, header: bytes = b"") -> bytes:
         """Return `header`, followed by the encrypted `data`. Never use a counter twice."""
-        output = self._output.take(len(data) + _TAG_BYTES)
-        self._get_aead(counter).encrypt_into(counter.to_bytes(_NONCE_BYTES), data, None, output)
-        return header + output
+        aead, nonce = self._get_aead(counter), counter.to_bytes(_NONCE_BYTES)
+        if len(data) <= _MAX_COPIED_BYTES:
+            return header + aead.encrypt(nonce, data, None)
+        # `BytesIO` returns its memory as `bytes` without copying it.
+        message = io.BytesIO(header.ljust(len(header) + len(data) + _TAG_BYTES))
+        aead.encrypt_into(nonce, data, None, message.getbuffer()[len(header) :])
+        return message.getvalue()
 
     def decrypt(self, counter: int, encrypted: bytes | memoryview) -> memoryview:
         """Decrypt a message. The result is valid until the next call of any cipher.

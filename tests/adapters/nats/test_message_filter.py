@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import itertools
 import random
+import socket
 from types import SimpleNamespace
 
 import pytest
@@ -29,7 +30,8 @@ def feed(message_filter, stream, piece_sizes):
 def create_filter(receive, forward):
     """Create a filter in which the subscription 1 has an `ImmediateReceiver`."""
     inner = SimpleNamespace(data_received=forward)
-    return MessageFilter(inner, {1: ImmediateReceiver(receive)}.get)
+    receiver = ImmediateReceiver(lambda subject, data: receive(subject, bytes(data)))
+    return MessageFilter(inner, {1: receiver}.get)
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -65,6 +67,21 @@ def test_a_failing_receiver_still_gets_later_messages(piece_size, caplog):
 
     assert numbers == [7]
     assert "handling a message on subject a failed" in caplog.text
+
+
+@pytest.mark.usefixtures("each_event_loop")
+@pytest.mark.parametrize("method", ["close", "abort"])
+async def test_the_filter_does_not_keep_an_ended_connection_open(method):
+    loop, (own, peer) = asyncio.get_running_loop(), socket.socketpair()
+    with peer:
+        peer.setblocking(False)
+        transport, inner = await loop.create_unix_connection(asyncio.Protocol, sock=own)
+        message_filter = MessageFilter(inner, {}.get, transport.get_extra_info("socket"))
+        transport.set_protocol(message_filter)
+
+        getattr(transport, method)()
+
+        assert await asyncio.wait_for(loop.sock_recv(peer, 1), 10) == b""
 
 
 @pytest.mark.live
