@@ -91,7 +91,7 @@ TABLES: Final = {
             "wait behind a burst from another source",
         ),
         PageRow(
-            "Share of weight 3, against weight 1 in 50 namespaces",
+            "Slots of a team with three times its rival's weight",
             "fair_sharing",
             "slots for weight 3, against weight 1 with 50 namespaces",
         ),
