@@ -167,7 +167,10 @@ def reject_ungated_local_pod(placement: Placement) -> DelegateRejected:
     Its scheduling gate was removed for a remote placement, and Kubernetes does not allow adding a
     gate again.
     """
-    text = f"it was to run elsewhere already; create it again to run it in {placement.source}"
+    text = (
+        "the pod was already prepared for another cluster. "
+        f"Recreate the pod to run it in {placement.source}"
+    )
     return _build_rejection(placement, ONLY_ELSEWHERE, text)
 
 

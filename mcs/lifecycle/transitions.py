@@ -92,7 +92,7 @@ TRANSITIONS: Final = (
     ),
 )
 
-_PLACEMENT_OR_LIMIT: Final = "A placement, or the time limit of the reason for waiting"
+_PLACEMENT_OR_LIMIT: Final = "A placement, or a time limit"
 
 WAIT_ENDS: Final = {
     GATED: _PLACEMENT_OR_LIMIT,
