@@ -118,6 +118,10 @@ class ReliableLink:
         window = self._compute_sending_window()
         # On a slow network, a large frame would take so long that the session would seem silent.
         room_bytes = min(window // 8, FRAME_BYTES)
+        if self._in_flight:
+            # If the window has shrunk after a large frame, the peer still waits for more data
+            # before it acknowledges. The next frame is small, and ends that wait.
+            window = max(window, _compute_acknowledgement_threshold(self._in_flight[-1].size_bytes))
         batch = None
         if self._lost:
             batch = self._lost.popleft()
@@ -171,10 +175,7 @@ class ReliableLink:
         self._traffic.add(size_bytes, self.heard_s)
         self._total_traffic.add(size_bytes, self.heard_s)
         self._bytes_to_acknowledge += size_bytes
-        # Acknowledge only every fourth large frame, to save NATS messages. The peer can keep
-        # sending, because its window has room for eight such frames. Usually, a frame that grants
-        # credit carries the acknowledgement earlier.
-        due_bytes = 4 * size_bytes if size_bytes > FRAME_BYTES * 2 // 3 else _ACKNOWLEDGE_BYTES
+        due_bytes = _compute_acknowledgement_threshold(size_bytes)
         self.is_frame_due |= self._bytes_to_acknowledge >= due_bytes
         return frame.records
 
@@ -229,6 +230,13 @@ class ReliableLink:
         self._sent_counter += 1
         header = HEADER.pack(self._peer_session, self._sent_counter)
         return self._sending_cipher.encrypt(self._sent_counter, _encode(frame), header)
+
+
+def _compute_acknowledgement_threshold(frame_bytes: int) -> int:
+    """Return how many unacknowledged bytes make a receiver respond to a frame of this size."""
+    # Acknowledge only every fourth large frame, to save NATS messages. Usually, a frame that grants
+    # credit carries the acknowledgement earlier.
+    return 4 * frame_bytes if frame_bytes > FRAME_BYTES * 2 // 3 else _ACKNOWLEDGE_BYTES
 
 
 def _measure(records: Sequence[Record]) -> int:

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 import random
 
 import pytest
@@ -113,6 +114,34 @@ async def test_a_session_stays_usable_during_a_transfer_over_a_very_slow_network
 
         await transferring
         assert len(a._list_sessions()) == 1
+
+
+@pytest.mark.virtual_time
+@pytest.mark.parametrize("free_mib", [0, 0.5, 1, 2])
+@pytest.mark.parametrize("connections", [1, 2])
+async def test_a_nearly_used_up_send_buffer_does_not_stall_a_transfer(free_mib, connections):
+    chunk, arrivals_s = bytes(FRAME_BYTES), []
+
+    async def write(client):
+        for _ in range(48):
+            await client.write(chunk)
+        await client.finish_writing()
+
+    async def read(server):
+        while await server.read():
+            arrivals_s.append(peers.clock.monotonic())
+
+    async with Peers() as peers:
+        peers.broker.route = lambda *_: (0.005,)
+        a, servers = peers.start("a"), accept_connections(peers.start("b"))
+        clients = [await a.open("b", "test", b"") for _ in range(connections)]
+        # Sessions with silent replicas hold the rest of the buffer.
+        budget = a._budgets["b"]
+        budget.unacknowledged_bytes += budget.buffer_bytes - int(free_mib * MIB)
+
+        await asyncio.gather(*map(write, clients), *map(read, servers))
+
+    assert max(later - earlier for earlier, later in itertools.pairwise(arrivals_s)) < 0.1
 
 
 @pytest.mark.virtual_time
