@@ -108,8 +108,8 @@ def off(**options: Any) -> None:
     """Switch mcs off in an incident. Running pods keep running.
 
     mcs stops sending pods to or from the named clusters. Elected pods that are new or still Pending
-    start in their source cluster, as ordinary pods. Gangs stay Pending, and so do pods that require
-    another cluster.
+    start in their source cluster, as ordinary pods. Gangs do not start, and neither do pods that
+    require another cluster.
 
     The command needs only an administrator's kubeconfig, and works while mcs or NATS is down.
     """

@@ -40,7 +40,7 @@ def uninstall(*, clusters: tuple[str, ...], nats_dir: str, delete_pods: bool) ->
 
     `mcs install` normally deploys NATS in one cluster. Uninstalling mcs from that cluster also
     deletes NATS, the event log and all credentials. If you uninstall mcs from any other cluster,
-    the rest of the federation keeps working.
+    the remaining clusters keep working, as long as one of them runs a scheduler.
     """
     from mcs.commands.cli_support.progress import InstallProgressDisplay
     from mcs.errors import ClusterError, LogError, NotReady
