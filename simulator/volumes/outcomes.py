@@ -179,7 +179,7 @@ class VolumeOutcomes:
 def _must_be_recreated(pod: Json) -> bool:
     """Return whether a pod cannot return to its source, and its status names the remedy."""
     is_bound = pod["spec"].get("nodeName", "").startswith(VIRTUAL_NODE_PREFIX)
-    return is_bound and "create it again" in str(pod["status"])
+    return is_bound and "Recreate the pod to run it" in str(pod["status"])
 
 
 def _is_cordoned(cluster: ClusterWithStorage, node: str) -> bool:
