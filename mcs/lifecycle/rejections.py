@@ -16,7 +16,7 @@ from mcs.kubernetes.objects.referenced_objects import (
     format_grant_access_command,
     list_allowed_sources,
 )
-from mcs.lifecycle.user_messages import MAX_MESSAGE
+from mcs.lifecycle.user_messages import MAX_MESSAGE, RECREATE_POD
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
 from mcs.projections.placement import Placement
 
@@ -167,10 +167,7 @@ def reject_ungated_local_pod(placement: Placement) -> DelegateRejected:
     Its scheduling gate was removed for a remote placement, and Kubernetes does not allow adding a
     gate again.
     """
-    text = (
-        "the pod was already prepared for another cluster. "
-        f"Recreate the pod to run it in {placement.source}"
-    )
+    text = f"the pod was already prepared for another cluster. {RECREATE_POD} {placement.source}"
     return _build_rejection(placement, ONLY_ELSEWHERE, text)
 
 

@@ -23,6 +23,8 @@ PLACEMENT_EVENT_REASONS: Final = frozenset({"Placed", "Scheduled"})
 """The reasons of the Events that name the cluster or node of a pod."""
 MAX_MESSAGE: Final = 1024
 """The longest message that the API server accepts in an Event (see `ValidateEvent`)."""
+RECREATE_POD: Final = "Recreate the pod to run it in"
+"""The remedy for a pod that can no longer change its cluster. A cluster's name follows."""
 
 BLOCKED: Final = "Blocked"
 """The reason of the Event, and the name of the condition, for a pod that mcs cannot change."""
@@ -151,10 +153,8 @@ def format_release_advice(placement: Placement) -> str:
 
 def format_fixed_target(target: str) -> str:
     """Return the remedy for a waiting pod whose binding ties it to a target."""
-    return (
-        f"the pod is already bound to node {format_virtual_node_name(target)}, so delete it and "
-        "create it again to use another cluster"
-    )
+    node = format_virtual_node_name(target)
+    return f"the pod is already bound to node {node}. {RECREATE_POD} another cluster"
 
 
 def format_rejection(reason: str, message: str, placement: Placement | None) -> str:

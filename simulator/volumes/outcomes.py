@@ -24,6 +24,7 @@ import msgspec
 from mcs.kubernetes.kinds import NODES, PODS, Node
 from mcs.kubernetes.volumes.kinds import VOLUME_CLAIMS, VOLUMES, PersistentVolumeClaim
 from mcs.kubernetes.volumes.locations import SELECTED_NODE, find_held_location
+from mcs.lifecycle.user_messages import RECREATE_POD
 from mcs.names import VIRTUAL_NODE_PREFIX
 from mcs.testing.api_server import Json
 from mcs.testing.storage.objects import (
@@ -179,7 +180,7 @@ class VolumeOutcomes:
 def _must_be_recreated(pod: Json) -> bool:
     """Return whether a pod cannot return to its source, and its status names the remedy."""
     is_bound = pod["spec"].get("nodeName", "").startswith(VIRTUAL_NODE_PREFIX)
-    return is_bound and "Recreate the pod to run it" in str(pod["status"])
+    return is_bound and RECREATE_POD in str(pod["status"])
 
 
 def _is_cordoned(cluster: ClusterWithStorage, node: str) -> bool:
