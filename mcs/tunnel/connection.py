@@ -14,16 +14,14 @@ from typing import Final
 from mcs.errors import Refused, Unavailable
 from mcs.ports import Clock
 from mcs.runtime.counters import COUNTERS
-from mcs.tunnel.limits import MIB, PeerBudget, TrafficMeter
+from mcs.tunnel.limits import PeerBudget
 from mcs.tunnel.messages import INITIAL_WINDOW_BYTES, ProtocolViolation, Record, RecordKind
+from mcs.tunnel.receive_window import ReceiveWindow
 
-MAX_WINDOW_BYTES: Final = 12 * MIB
 # A write returns once no more than this many bytes wait to be sent, and the peer has room for them.
 _SEND_BUFFER_BYTES: Final = 16 * 1024
 # Received chunks below this size are joined, because each chunk has a memory overhead.
 _SMALL_CHUNK_BYTES: Final = 4096
-# Until a connection has read this many bytes, the initial credit is enough for its peer.
-_FIRST_GRANT_BYTES: Final = INITIAL_WINDOW_BYTES // 16
 _MAX_REFUSAL_BYTES: Final = 4096
 # A closed connection is reset after this time if the peer has neither finished writing nor taken
 # the last data. Such a peer may be waiting for this end to read.
@@ -72,11 +70,9 @@ class TunnelConnection:
         "_loop",
         "_on_broken",
         "_peer_credit",
-        "_read_bytes",
         "_received",
         "_schedule",
         "_tenant",
-        "_traffic",
         "_unsent",
         "_unsent_bytes",
         "_usage",
@@ -115,16 +111,16 @@ class TunnelConnection:
         self._credit_to_return = 0
         self._ending: Record | None = None
         self._has_finished = self._is_peer_closed = self._has_written = False
-        # The receiving direction. `_window` is the peer's credit plus the received bytes that are
-        # still in memory, including the `_lent_bytes` that the last read returned.
+        # The receiving direction. `_lent_bytes` is the size of the chunk that the last read
+        # returned, which still counts toward the window.
         self._received: deque[bytes | bytearray] = deque()
-        self._peer_credit = self._window = INITIAL_WINDOW_BYTES
-        self._lent_bytes = self._credit_to_grant = self._read_bytes = 0
-        self._traffic = TrafficMeter()
+        self._peer_credit = INITIAL_WINDOW_BYTES
+        self._lent_bytes = self._credit_to_grant = 0
         self._has_peer_finished = False
         self._tenant = tenant
         self._count = budget.opened if self._is_outgoing else budget.accepted
         self._usage = self._count.add(tenant)
+        self._window = ReceiveWindow(budget, self._usage)
         COUNTERS["tunnel_connections", budget.cluster] += 1
 
     @property
@@ -164,7 +160,7 @@ class TunnelConnection:
         """
         # The caller has passed the previous chunk on, so its memory is free only now.
         if self._lent_bytes:
-            self._resize_window(-self._lent_bytes)
+            self._window.shrink(self._lent_bytes)
             self._lent_bytes = 0
         self._grant_credit()
         while not self._received:
@@ -179,9 +175,8 @@ class TunnelConnection:
                 return await self.read()
         data = bytes(self._received.popleft())
         self._lent_bytes = len(data)
-        self._read_bytes += len(data)
         self._budget.receiving.count(len(data))
-        self._traffic.add(len(data), self._clock.monotonic())
+        self._window.count_read(len(data), self._clock.monotonic())
         return data
 
     async def write(self, data: bytes) -> None:
@@ -298,7 +293,7 @@ class TunnelConnection:
                 self._credit = min(self._credit + record.number, 2**62)
             case RecordKind.RETURN_CREDIT:
                 self._spend_peer_credit(record.number)
-                self._resize_window(-record.number)
+                self._window.shrink(record.number)
             case RecordKind.ACCEPT if self._is_outgoing:
                 self._is_accepted = True
             case RecordKind.FINISH | RecordKind.CLOSE if self._is_accepted:
@@ -308,7 +303,7 @@ class TunnelConnection:
                     self._discard_unsent()
                     self._ending = None
                 # The peer will never use its remaining credit.
-                self._resize_window(-self._peer_credit)
+                self._window.shrink(self._peer_credit)
                 self._peer_credit = 0
             case RecordKind.REFUSE:
                 self.break_off(Refused(record.data[:_MAX_REFUSAL_BYTES].decode(errors="replace")))
@@ -384,29 +379,12 @@ class TunnelConnection:
         self._peer_credit -= size_bytes
 
     def _grant_credit(self) -> None:
-        """Let the peer send about as much as the reader has consumed in the last second."""
         if self._has_peer_finished or self._is_closed or self._failure is not None:
             return
-        if self._read_bytes < _FIRST_GRANT_BYTES and self._window > INITIAL_WINDOW_BYTES // 2:
-            return
-        budget = self._budget
-        borrowed = max(0, self._window - INITIAL_WINDOW_BYTES)
-        # Borrow at most half of the free memory, so that some remains for other connections.
-        available = (budget.buffer_bytes - budget.borrowed_bytes + borrowed) // 2
-        recent = self._traffic.estimate(self._clock.monotonic())
-        wanted = min(INITIAL_WINDOW_BYTES + min(recent, available), MAX_WINDOW_BYTES)
-        # Grant in large steps, because each grant can cost a NATS message.
-        if (credit := wanted - self._window) >= wanted // 5:
-            self._resize_window(credit)
+        if credit := self._window.grow(self._clock.monotonic()):
             self._peer_credit += credit
             self._credit_to_grant += credit
             self._schedule(self)
-
-    def _resize_window(self, change_bytes: int) -> None:
-        if not self._is_released:
-            before = max(self._window, INITIAL_WINDOW_BYTES)
-            self._window += change_bytes
-            self._budget.borrowed_bytes += max(self._window, INITIAL_WINDOW_BYTES) - before
 
     def _take_unsent(self, max_bytes: int) -> bytes:
         parts = []
@@ -448,7 +426,7 @@ class TunnelConnection:
     def _release_if_ended(self) -> None:
         """Stop counting the connection against the limits once it holds no more data."""
         if not (self._is_released or self._received or self._lent_bytes) and self.has_ended:
-            self._resize_window(-self._window)
+            self._window.release()
             self._is_released = True
             self._count.remove(self._tenant)
             COUNTERS["tunnel_connections", self._budget.cluster] -= 1

@@ -15,7 +15,7 @@ MIB: Final = 1024 * 1024
 BURST_S: Final = 2.0
 # The burst size for a peer cluster. A longer burst at this high rate would delay scheduling.
 PEER_BURST_S: Final = 0.1
-# A tenant may use this percentage of the connections that the other tenants leave free.
+# A tenant may use this percentage of the connections and memory that the other tenants leave free.
 TENANT_LIMIT_PERCENT: Final = 80
 
 
@@ -101,10 +101,15 @@ class TrafficMeter:
 
 
 class TenantUsage:
-    """One tenant's number of connections, and the lines in which they wait for bandwidth."""
+    """One tenant's connections and memory, and the lines in which it waits for bandwidth.
+
+    Attributes:
+        borrowed_bytes: The tenant's part of `PeerBudget.borrowed_bytes`.
+        borrowed_early_bytes: The part of that sum for connections that have read only a little.
+    """
 
     def __init__(self) -> None:
-        self.connections = 0
+        self.connections = self.borrowed_bytes = self.borrowed_early_bytes = 0
         self.senders = asyncio.Lock()
         self.receivers = asyncio.Lock()
 

@@ -233,7 +233,7 @@ class ReliableLink:
 
 
 def _compute_acknowledgement_threshold(frame_bytes: int) -> int:
-    """Return how many unacknowledged bytes make a receiver respond to a frame of this size."""
+    """Return how many bytes a receiver lets accumulate before it sends an acknowledgement."""
     # Acknowledge only every fourth large frame, to save NATS messages. Usually, a frame that grants
     # credit carries the acknowledgement earlier.
     return 4 * frame_bytes if frame_bytes > FRAME_BYTES * 2 // 3 else _ACKNOWLEDGE_BYTES

@@ -81,10 +81,10 @@ async def test_each_direction_arrives_complete_or_ends_with_an_error(seed):
         await asyncio.gather(*map(use, clients, servers))
 
         await asyncio.wait_for(asyncio.gather(a.drain(), b.drain()), 60)
-        budgets = a._budgets["b"], b._budgets["a"]
-        assert [(each.borrowed_bytes, each.unacknowledged_bytes) for each in budgets] == [
-            (0, 0)
-        ] * 2
+        for budget in a._budgets["b"], b._budgets["a"]:
+            assert budget.borrowed_bytes == budget.unacknowledged_bytes == 0
+        for client in clients:
+            assert client._usage.borrowed_bytes == client._usage.borrowed_early_bytes == 0
 
 
 @pytest.mark.virtual_time

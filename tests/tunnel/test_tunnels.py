@@ -246,6 +246,33 @@ async def test_stalled_readers_do_not_slow_down_a_transfer_at_60_ms(stalled):
             writer.cancel()
 
 
+@pytest.mark.parametrize("buffered_kib", [200, 400])
+@pytest.mark.parametrize("interval_s", [0, 0.5])
+async def test_readers_that_only_fill_a_socket_buffer_leave_memory_for_a_transfer(
+    buffered_kib, interval_s
+):
+    async def fill_socket_buffer(client):
+        room = buffered_kib * 1024
+        while room > 0:
+            room -= len(await client.read())
+
+    async with Peers() as peers:
+        delay_frames(peers)
+        servers = accept_connections(peers.start("b"))
+        a, response, tasks = peers.start("a"), bytes(2 * MIB), []
+        clients = [await a.open("b", "test", b"") for _ in range(301)]
+        for client, server in zip(clients[1:], servers[1:], strict=True):
+            tasks += map(asyncio.create_task, [server.write(response), fill_socket_buffer(client)])
+            await asyncio.sleep(interval_s)
+        await asyncio.sleep(10)
+
+        mib_per_s = 96 / await transfer(servers[0], clients[0], 96 * MIB)
+        for task in tasks:
+            task.cancel()
+
+    assert mib_per_s > 25
+
+
 async def test_idle_connections_give_their_large_windows_back():
     async with Peers() as peers:
         delay_frames(peers)

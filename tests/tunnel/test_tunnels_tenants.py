@@ -115,3 +115,25 @@ def test_a_version_without_tenants_exchanges_messages_with_this_version(message)
     decoded = msgspec.msgpack.decode(msgspec.msgpack.encode(older), type=type(message))
 
     assert decoded == type(message)(*msgspec.structs.astuple(message)[:4])
+
+
+@pytest.mark.parametrize(("stalled", "read_kib"), [(12, 16 * 1024), (100, 600), (100, 400)])
+async def test_the_stalled_downloads_of_one_tenant_leave_memory_for_another(stalled, read_kib):
+    async with Peers() as peers:
+        peers.broker.route = lambda *_: (0.03,)
+        a, servers = peers.start("a"), accept_connections(peers.start("b"))
+        response, writers = bytes(4 * read_kib * 1024), []
+        for _ in range(stalled):
+            client, missing = await a.open("b", "test", b"", tenant="slow"), read_kib * 1024
+            writers.append(asyncio.create_task(servers[-1].write(response)))
+            while missing > 0:
+                missing -= len(await client.read())
+
+        client = await a.open("b", "test", b"", tenant="fast")
+        small_s = await transfer(servers[-1], client, MIB // 2, finish=False)
+        large_s = await transfer(servers[-1], client, 20 * MIB)
+        for writer in writers:
+            writer.cancel()
+
+    assert small_s < 0.5
+    assert large_s < 2
