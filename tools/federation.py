@@ -46,6 +46,7 @@ from tools.cluster.service_network import start_service_network
 from tools.polling import eventually
 from tools.process.free_ports import PortLease, reserve_port
 from tools.process.managed_resource import ManagedResource
+from tools.process.output import read_output
 from tools.process.processes import Process
 from tools.servers.nats import NatsServer
 from tools.servers.nats_cluster import NatsCluster
@@ -254,7 +255,7 @@ class Federation(ManagedResource):
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
         )
-        output, errors = await child.communicate()
+        output, errors = await read_output(child)
         if check and child.returncode != 0:
             raise RuntimeError(f"mcs {' '.join(arguments)}: {errors.decode()}{output.decode()}")
         return output.decode() + ("" if check else errors.decode())

@@ -33,6 +33,7 @@ from tools.installation import parts
 from tools.polling import WaitTimeout
 from tools.process.free_ports import PortLease, reserve_port
 from tools.process.managed_resource import ManagedResource
+from tools.process.output import read_output
 from tools.process.processes import Process
 
 __all__ = ["ControlPlane", "KubectlFailed", "NodeOptions", "Options"]
@@ -172,7 +173,7 @@ class ControlPlane(ManagedResource):
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
         )
-        output, errors = await child.communicate(None if stdin is None else stdin.encode())
+        output, errors = await read_output(child, None if stdin is None else stdin.encode())
         if child.returncode != 0:
             raise KubectlFailed(errors.decode().strip())
         return output.decode()

@@ -1,0 +1,18 @@
+"""Waiting for the output of a short command."""
+
+import asyncio
+
+
+async def read_output(
+    child: asyncio.subprocess.Process, stdin: bytes | None = None
+) -> tuple[bytes, bytes]:
+    """Return the standard output and error of a command. If cancelled, kill the command.
+
+    Pipes that stay open cause warnings, which can hide the actual failure of a test.
+    """
+    try:
+        return await child.communicate(stdin)
+    finally:
+        if child.returncode is None:
+            child.kill()
+            await child.wait()
