@@ -99,7 +99,7 @@ def _derive_key(secret: bytes, context: bytes) -> bytes:
 
 
 class OutputBuffer:
-    """Memory that all ciphers of a process reuse, so that no message needs newly cleared memory."""
+    """Memory that all ciphers of a process reuse for decrypted messages."""
 
     def __init__(self) -> None:
         self._view = memoryview(bytearray())
