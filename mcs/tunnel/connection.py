@@ -120,7 +120,7 @@ class TunnelConnection:
         self._tenant = tenant
         self._count = budget.opened if self._is_outgoing else budget.accepted
         self._usage = self._count.add(tenant)
-        self._window = ReceiveWindow(budget, self._usage)
+        self._window = ReceiveWindow(budget, self._usage, clock)
         COUNTERS["tunnel_connections", budget.cluster] += 1
 
     @property
@@ -176,7 +176,7 @@ class TunnelConnection:
         data = bytes(self._received.popleft())
         self._lent_bytes = len(data)
         self._budget.receiving.count(len(data))
-        self._window.count_read(len(data), self._clock.monotonic())
+        self._window.count_read(len(data))
         return data
 
     async def write(self, data: bytes) -> None:
@@ -381,7 +381,7 @@ class TunnelConnection:
     def _grant_credit(self) -> None:
         if self._has_peer_finished or self._is_closed or self._failure is not None:
             return
-        if credit := self._window.grow(self._clock.monotonic()):
+        if credit := self._window.grow():
             self._peer_credit += credit
             self._credit_to_grant += credit
             self._schedule(self)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from mcs.ports import Clock
 from mcs.tunnel.limits import TENANT_LIMIT_PERCENT, PeerBudget, TenantUsage, TrafficMeter
 from mcs.tunnel.messages import INITIAL_WINDOW_BYTES
 
@@ -20,41 +21,54 @@ class ReceiveWindow:
     A window that exceeds its initial size borrows the difference from the peer's budget.
     """
 
-    __slots__ = ("_borrowed_bytes", "_budget", "_read_bytes", "_size_bytes", "_tenant", "_traffic")
+    __slots__ = (
+        "_borrowed_bytes",
+        "_budget",
+        "_clock",
+        "_read_bytes",
+        "_size_bytes",
+        "_tenant",
+        "_traffic",
+    )
 
-    def __init__(self, budget: PeerBudget, tenant: TenantUsage) -> None:
+    def __init__(self, budget: PeerBudget, tenant: TenantUsage, clock: Clock) -> None:
+        self._clock = clock
         self._budget = budget
         self._tenant = tenant
         self._size_bytes = INITIAL_WINDOW_BYTES
         self._borrowed_bytes = self._read_bytes = 0
         self._traffic = TrafficMeter()
 
-    def count_read(self, size_bytes: int, now_s: float) -> None:
+    def count_read(self, size_bytes: int) -> None:
         """Account for bytes that were passed to the reader."""
         if self._read_bytes < _SOCKET_BUFFER_BYTES <= self._read_bytes + size_bytes:
             self._tenant.borrowed_early_bytes -= self._borrowed_bytes
         self._read_bytes += size_bytes
-        self._traffic.add(size_bytes, now_s)
+        if self._read_bytes >= _FIRST_GRANT_BYTES:
+            self._traffic.add(size_bytes, self._clock.monotonic())
 
-    def grow(self, now_s: float) -> int:
+    def grow(self) -> int:
         """Make room for about as much as was read in the last second, and return the new credit."""
         if self._read_bytes < _FIRST_GRANT_BYTES and self._size_bytes > INITIAL_WINDOW_BYTES // 2:
             return 0
-        extra = min(self._traffic.estimate(now_s), self._compute_available_bytes())
-        wanted = INITIAL_WINDOW_BYTES + extra
+        recent = self._traffic.estimate(self._clock.monotonic())
+        wanted = INITIAL_WINDOW_BYTES + min(recent, self._compute_available_bytes())
         # Grant in large steps, because each grant can cost a NATS message.
         if (credit := wanted - self._size_bytes) < wanted // 5:
             return 0
-        self._resize(wanted)
+        self._size_bytes = wanted
+        self._update_loan()
         return credit
 
     def shrink(self, size_bytes: int) -> None:
         """Free the room of consumed data, or of credit that the peer will not use."""
-        self._resize(self._size_bytes - size_bytes)
+        self._size_bytes -= size_bytes
+        if self._borrowed_bytes:
+            self._update_loan()
 
     def release(self) -> None:
         """Return all borrowed memory."""
-        self._resize(0)
+        self.shrink(self._size_bytes)
 
     def _compute_available_bytes(self) -> int:
         budget, tenant, own = self._budget, self._tenant, self._borrowed_bytes
@@ -68,11 +82,10 @@ class ReceiveWindow:
         free = budget.buffer_bytes // 4 - tenant.borrowed_early_bytes + own
         return min(available, free // 16)
 
-    def _resize(self, size_bytes: int) -> None:
-        self._size_bytes = size_bytes
-        if change := max(0, size_bytes - INITIAL_WINDOW_BYTES) - self._borrowed_bytes:
-            self._borrowed_bytes += change
-            self._budget.borrowed_bytes += change
-            self._tenant.borrowed_bytes += change
-            if self._read_bytes < _SOCKET_BUFFER_BYTES:
-                self._tenant.borrowed_early_bytes += change
+    def _update_loan(self) -> None:
+        change = max(0, self._size_bytes - INITIAL_WINDOW_BYTES) - self._borrowed_bytes
+        self._borrowed_bytes += change
+        self._budget.borrowed_bytes += change
+        self._tenant.borrowed_bytes += change
+        if self._read_bytes < _SOCKET_BUFFER_BYTES:
+            self._tenant.borrowed_early_bytes += change
