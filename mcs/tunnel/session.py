@@ -36,7 +36,9 @@ REPLACEMENT_CHECK_S: Final = 3.0
 MAX_QUEUED_REFUSALS: Final = 16_384
 # A small frame costs about as much CPU time as all other work for a connection. While several
 # connections are sending, a session therefore collects records for this long after a small frame.
-BATCH_S: Final = 0.002
+BATCH_S: Final = 0.003
+# How long the end of a connection waits for a frame that can carry it.
+_ENDING_DELAY_S: Final = 0.002
 _SMALL_FRAME_BYTES: Final = 16 * 1024
 # With fewer connections, waiting would add latency, but would rarely save a frame.
 _BUSY_CONNECTIONS: Final = 4
@@ -256,7 +258,7 @@ class TunnelSession:
             self._ending[connection.id] = connection
             if self._ending_timer is None:
                 loop = asyncio.get_running_loop()
-                self._ending_timer = loop.call_later(BATCH_S, self._send_endings)
+                self._ending_timer = loop.call_later(_ENDING_DELAY_S, self._send_endings)
         else:
             self._ready[connection.id] = connection
             self._wake.set()
