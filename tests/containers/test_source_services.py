@@ -15,7 +15,7 @@ import pytest
 from mcs.names import TARGET_LABELS, Keys
 from tests.containers.python import with_python
 from tools.cluster.api import ApiError
-from tools.cluster.controlplane import KubectlFailed, NodeOptions, Options
+from tools.cluster.controlplane import KubectlFailed, Options
 from tools.federation import Federation, keep_stopped
 from tools.installation import postgresql
 from tools.polling import eventually
@@ -81,8 +81,7 @@ def federation():
     # An alias can have the cluster IP of its Service only if both clusters use the same range.
     options = Options(service_cidr="10.96.0.0/16", network_policies=True)
     roles = {"c1": "--source", "c2": "--target"}
-    node = NodeOptions(pod_cgroups=True)
-    made = Federation("c1", "c2", options=options, node=node, roles=roles, relays=True)
+    made = Federation("c1", "c2", options=options, roles=roles, relays=True)
 
     async def start():
         await made.start()

@@ -78,8 +78,7 @@ class NodeOptions:
             `tools.cluster.registry`.
         reserved: Resources that are not allocatable (`systemReserved`), such as `{"cpu": "1"}`.
         pod_cgroups: Whether each pod gets a cgroup below that of the machine. Without such a
-            cgroup, an in-place resize crashes the kubelet, and containers get little CPU time on
-            a busy host.
+            cgroup, an in-place resize crashes the kubelet.
         snapshotter: containerd's snapshotter, or "" for the fastest one that works on this host.
         registry_module: The Python module that serves the images.
         kubelet_settings: Fields of the KubeletConfiguration that override those of this module.
