@@ -54,7 +54,7 @@ class ReceiveWindow:
         recent = self._traffic.estimate(self._clock.monotonic())
         wanted = INITIAL_WINDOW_BYTES + min(recent, self._compute_available_bytes())
         # Grant in large steps, because each grant can cost a NATS message.
-        if (credit := wanted - self._size_bytes) < wanted // 5:
+        if (credit := wanted - self._size_bytes) < wanted // 4:
             return 0
         self._size_bytes = wanted
         self._update_loan()
