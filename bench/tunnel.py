@@ -105,7 +105,7 @@ async def measure_speed(testbed: TunnelTestbed, report: Report, *, short: bool) 
 
 async def measure_cpu(testbed: TunnelTestbed, report: Report, *, short: bool) -> None:
     """Measure the CPU time for transfers and for new connections."""
-    rounds = 4 if short else 8
+    rounds = 4 if short else 20
 
     def transfer_both_ways(port: int) -> None:
         for direction in Direction.DOWNLOAD, Direction.UPLOAD:
