@@ -59,7 +59,7 @@ spec:
           args: ["--config", "nats.conf", "--http_port", "8222"]
           env:
             # With Go's default, the server collects garbage after every few frames of the relay.
-            - {name: GOGC, value: "800"}
+            - {name: GOGC, value: "1200"}
             - name: MEMORY_LIMIT_MIB
               valueFrom:
                 resourceFieldRef: {resource: limits.memory, divisor: 1Mi}
