@@ -95,7 +95,7 @@ spec:
         args: [--config, nats.conf, --http_port, '8222']
         env:
         - name: GOGC
-          value: '800'
+          value: '1200'
         - name: MEMORY_LIMIT_MIB
           valueFrom:
             resourceFieldRef:
