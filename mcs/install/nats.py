@@ -47,7 +47,7 @@ from mcs.install.nats_prerequisites import check_nats_load_balancer, check_nats_
 from mcs.install.nats_reload import format_nats_update_instructions, reload_nats
 from mcs.install.nats_users import annotate_revoked_users, check_server_users
 from mcs.install.ownership import describe_object_owner
-from mcs.install.rollouts import read_last_warning, wait_for_workloads
+from mcs.install.rollouts import is_nats_ready_with, read_last_warning, wait_for_workloads
 from mcs.install.sites import InstallationSite, connect_to_clusters
 from mcs.install.waiting import POLL_S, InstallProgress, poll_until_ready
 from mcs.install.workload_values import apply_nats_values
@@ -108,10 +108,12 @@ async def install_nats_server(
     *,
     port: int | None = None,
     ui: bool = False,
+    postpone_restart: bool = False,
 ) -> None:
     """Create or repair the NATS server in `site`, and create credentials for `clusters`.
 
     `port` changes the port of the Service, and `ui` adds the credentials of the web UI.
+    With `postpone_restart`, a server that works as it is keeps running until `apply_nats_server`.
 
     Raises:
         NotReady: The server does not start or gets no address.
@@ -156,7 +158,7 @@ async def install_nats_server(
         # Record the server's cluster before starting the server. After a failed start, the folder
         # would otherwise look as if `mcs nats init` had created it.
         folder.save_server_location(site.context, "")
-    await _start_server(site, folder, progress)
+    await _start_server(site, folder, progress, postpone_restart=postpone_restart)
     # If this machine cannot reach the server directly, commands use port forwarding instead.
     # A load balancer needs a moment to notice a restarted server, so try more than once.
     is_reachable = await _is_reachable(folder)
@@ -299,16 +301,29 @@ async def update_nats_server(folder: CredentialsFolder, progress: InstallProgres
         NotReady, BadSettings, ClusterError: See `install_nats_server`.
     """
     async with AsyncExitStack() as stack:
-        await _start_server(await _connect_to_nats_host(stack, folder), folder, progress)
+        await apply_nats_server(await _connect_to_nats_host(stack, folder), folder, progress)
+
+
+async def apply_nats_server(
+    site: InstallationSite, folder: CredentialsFolder, progress: InstallProgress
+) -> None:
+    """Apply all pending changes to the NATS server in `site`, and wait until it responds."""
+    await _start_server(site, folder, progress)
     await _wait_for_reload(folder, progress)
 
 
 async def _start_server(
-    site: InstallationSite, folder: CredentialsFolder, progress: InstallProgress
+    site: InstallationSite,
+    folder: CredentialsFolder,
+    progress: InstallProgress,
+    *,
+    postpone_restart: bool = False,
 ) -> None:
     secret = folder.read_server_secret()
     digest = hashlib.sha256(msgspec.json.encode(secret, order="sorted")).hexdigest()
     objects, _ = await plan_nats_objects(site, checksum=digest)
+    if postpone_restart and await is_nats_ready_with(site, checksum=digest):
+        objects = [each for each in objects if each["kind"] != STATEFUL_SETS.name]
     revoked = await check_server_users(site, folder)
     await site.apply([annotate_revoked_users(secret, revoked), *objects])
     await wait_for_workloads(site, objects, progress)

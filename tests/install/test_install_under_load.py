@@ -15,6 +15,7 @@ from tests.containers.served_pods import ECHO_PORT, build_pod, build_server, bui
 from tests.containers.steady_load import SteadyLoad
 from tests.install.installed_relays import (
     INSTALL,
+    RELAYS,
     change_relays,
     echo,
     list_relay_uids,
@@ -72,6 +73,12 @@ async def upgrade(clusters, image):
 async def test_an_upgrade_from_the_released_version(clusters, load):
     async with load.expect_no_failures():
         await upgrade(clusters, "mcs:2")
+
+    # The released relays survive a restart of NATS only if it happens to be fast.
+    nats = await clusters.planes["c1"].api.get("/api/v1/namespaces/mcs-nats/pods/nats-0")
+    for plane in clusters.planes.values():
+        for relay in await plane.api.items(RELAYS):
+            assert relay["metadata"]["creationTimestamp"] < nats["metadata"]["creationTimestamp"]
 
 
 async def test_an_upgrade_with_pods_that_use_the_relays_dns_server(clusters, load):
