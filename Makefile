@@ -81,6 +81,8 @@ check: lint
 test: $(VENV)/ready
 	$(FAST) -n $(WORKERS) -m 'not (e2e or soak)' $(TESTS)
 
+# These clusters are small, so their Go programs can use more memory to save CPU time.
+test-e2e: export GOGC ?= 400
 test-e2e: $(VENV)/ready
 	$(SLOW) -m e2e $(TESTS)
 

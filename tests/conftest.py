@@ -41,18 +41,18 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
 
 # Each of these modules takes minutes. The order pairs modules that mostly wait with modules that
-# need a CPU core.
+# need a CPU core. The quickstart and the rollout each need more than a core, so they are far apart.
 LONGEST = (
     "tests/control_planes/test_outages.py",
-    "tests/containers/test_same_pod.py",
+    "tests/control_planes/test_quickstart.py",
     "tests/install/test_install.py",
     "tests/control_planes/test_lost_target.py",
     "tests/seeds/test_seeds.py",
     "tests/containers/test_argo.py",
-    "tests/control_planes/test_quickstart.py",
-    "tests/install/test_install_rollout.py",
+    "tests/containers/test_same_pod.py",
     "tests/chaos/test_chaos.py",
     "tests/defects/test_defects.py",
+    "tests/install/test_install_rollout.py",
 )
 
 

@@ -22,6 +22,8 @@ from tools.process.processes import Process
 
 _REPOSITORY = Path(__file__).parents[2]
 _CGROUPS = Path("/sys/fs/cgroup")
+# containerd creates containers below this cgroup if their pods have no cgroups.
+_DEFAULT_CGROUP = "k8s.io"
 _CNI = Path("/usr/lib/cni")
 _PACKAGES = {
     "containerd": "containerd",
@@ -132,6 +134,7 @@ def define_node_processes(
     )
     if options.pod_cgroups:
         _create_root_cgroup(machine)
+    _raise_cpu_weight(machine.cgroup if options.pod_cgroups else _DEFAULT_CGROUP)
     _write(folder / "registries/_default/hosts.toml", _MIRROR.format(url=mirror))
     _write(folder / "cni/pods.conflist", json.dumps(_build_cni_config(machine)))
     _write(folder / "resolv.conf", f"nameserver {machine.networks[0].host}\n")
@@ -204,13 +207,21 @@ def _create_root_cgroup(machine: Machine) -> None:
     for hierarchy in [_CGROUPS] if is_version_2 else _CGROUPS.iterdir():
         cgroup = hierarchy / machine.cgroup
         cgroup.mkdir(exist_ok=True)
-        if hierarchy.name == "cpu":
-            # All containers together would otherwise get the CPU share of a single host process.
-            (cgroup / "cpu.shares").write_text("16384")
         if hierarchy.name == "cpuset":
             # A new cpuset is empty, so no process could join it.
             for name in ("cpuset.cpus", "cpuset.mems"):
                 (cgroup / name).write_text((hierarchy / name).read_text())
+
+
+def _raise_cpu_weight(cgroup: str) -> None:
+    """Give the containers in a cgroup about as much CPU time as they would get outside of it.
+
+    With cgroup v1, all of them together would get the share of a single host process.
+    """
+    hierarchy = _CGROUPS / "cpu"
+    if hierarchy.exists():
+        (hierarchy / cgroup).mkdir(exist_ok=True)
+        (hierarchy / cgroup / "cpu.shares").write_text("16384")
 
 
 def _build_kubelet_config(machine: Machine, options: NodeOptions, authority: Path) -> Object:
