@@ -38,13 +38,13 @@ from mcs.install.kind_images import load_image_into_kind
 from mcs.install.layout import InstallLayout, choose_layout
 from mcs.install.members import wait_for_clusters_to_join
 from mcs.install.nats import (
-    apply_nats_server,
     check_folder_is_current,
     create_streams,
     install_nats_server,
-    plan_nats_objects,
     use_existing_nats_server,
 )
+from mcs.install.nats_rollout import plan_nats_objects
+from mcs.install.nats_upgrade import finish_nats_upgrade
 from mcs.install.option_checks import (
     check_nats_port,
     check_proxy_secret,
@@ -67,7 +67,7 @@ from mcs.install.sites import NAMESPACE, InstallationSite, connect_to_clusters
 from mcs.install.smoke_test import run_test_pods
 from mcs.install.waiting import InstallProgress
 from mcs.kubernetes.json_data import Json, get_dict
-from mcs.names import RELAY_APP, Keys
+from mcs.names import Keys
 from mcs.text.styled_text import replace_control_characters
 
 _PLACEHOLDER_URL: Final = "tls://ADDRESS:4222"
@@ -138,10 +138,7 @@ async def install(
                 objects = annotate_image_id(planned[site.name].objects, image_ids[site.name])
                 plan = planned[site.name]._replace(objects=objects)
                 tasks.create_task(_install_site(site, options, plan, secrets, progress))
-        if layout.server and _has_running_relay(members):
-            for site in members:
-                await wait_for_replaced_pods(site, RELAY_APP, progress)
-            await apply_nats_server(layout.server, folder, progress)
+        await finish_nats_upgrade(layout.server, members, folder, progress)
         for site in members if options.share_storage else ():
             await grant_storage(site, _list_known_clusters(sites, folder), progress)
         cordoned = await wait_for_clusters_to_join(members, folder, progress, options.policy)
@@ -163,24 +160,12 @@ async def _prepare_nats(
     has_ui = bool(layout.ui_sites)
     if layout.server:
         await install_nats_server(
-            layout.server,
-            folder,
-            members,
-            progress,
-            port=options.nats_port,
-            ui=has_ui,
-            # Upgrade the relays first. Those of early releases reset new connections if NATS is
-            # unavailable for more than about seven seconds.
-            postpone_restart=_has_running_relay(members),
+            layout.server, folder, members, progress, port=options.nats_port, ui=has_ui
         )
     else:
         names = [site.name for site in members]
         await use_existing_nats_server(folder, names, progress, ui=has_ui)
     await create_streams(folder, progress)
-
-
-def _has_running_relay(sites: Sequence[InstallationSite]) -> bool:
-    return any(RELAY_APP in site.deployments for site in sites)
 
 
 def _omit_untestable(

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
-import hashlib
 import ipaddress
 import time
 from collections.abc import Iterable, Sequence
 from contextlib import AsyncExitStack, suppress
-from typing import Final, cast
+from typing import Final
 from urllib.parse import urlparse, urlsplit
-
-import msgspec
 
 from mcs.adapters.kubernetes.port_forward import build_port_forward_url
 from mcs.adapters.nats.credentials import reload_tls_context
@@ -21,7 +18,7 @@ from mcs.adapters.nats.streams import compare_stream_configs, create_or_validate
 from mcs.adapters.nats.transports import close_transport, open_transport
 from mcs.app.log_source import LogSource, open_nats
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
-from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD, build_nats_objects
+from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD
 from mcs.deployment.nats_server import (
     DEFAULT_MEMBER_NAME,
     PORT,
@@ -30,28 +27,24 @@ from mcs.deployment.nats_server import (
     list_initial_members,
 )
 from mcs.deployment.permissions import AGENT_APP
-from mcs.deployment.values.chart import get_value
-from mcs.deployment.values.trees import Values
 from mcs.errors import (
     BadSettings,
     ClusterError,
-    LogError,
     McsError,
     NotFound,
     NotReady,
     Unreachable,
 )
 from mcs.install.federation_identity import check_nats_host, compare_credentials
-from mcs.install.kept_fields import keep_changed_fields
 from mcs.install.nats_prerequisites import check_nats_load_balancer, check_nats_storage
 from mcs.install.nats_reload import format_nats_update_instructions, reload_nats
-from mcs.install.nats_users import annotate_revoked_users, check_server_users
+from mcs.install.nats_rollout import apply_nats_server, plan_nats_objects, wait_for_reload
+from mcs.install.nats_users import check_server_users
 from mcs.install.ownership import describe_object_owner
-from mcs.install.rollouts import is_nats_ready_with, read_last_warning, wait_for_workloads
+from mcs.install.rollouts import read_last_warning
 from mcs.install.sites import InstallationSite, connect_to_clusters
 from mcs.install.waiting import POLL_S, InstallProgress, poll_until_ready
-from mcs.install.workload_values import apply_nats_values
-from mcs.kubernetes.json_data import Json, get_dict, get_list
+from mcs.kubernetes.json_data import get_dict
 from mcs.kubernetes.kinds import NODES, SERVICES, Service
 from mcs.kubernetes.objects.service_address import (
     ServiceAddress,
@@ -59,8 +52,6 @@ from mcs.kubernetes.objects.service_address import (
     find_node_port_address,
     is_load_balancer_provisioning,
 )
-from mcs.kubernetes.platforms import Platform
-from mcs.kubernetes.status.rollout import STATEFUL_SETS
 from mcs.ports import Patch
 
 # The seconds to wait for a load balancer controller to react to the new NATS Service, before
@@ -108,12 +99,11 @@ async def install_nats_server(
     *,
     port: int | None = None,
     ui: bool = False,
-    postpone_restart: bool = False,
 ) -> None:
     """Create or repair the NATS server in `site`, and create credentials for `clusters`.
 
     `port` changes the port of the Service, and `ui` adds the credentials of the web UI.
-    With `postpone_restart`, a server that works as it is keeps running until `apply_nats_server`.
+    A server that works is not restarted until `finish_nats_upgrade`.
 
     Raises:
         NotReady: The server does not start or gets no address.
@@ -158,7 +148,7 @@ async def install_nats_server(
         # Record the server's cluster before starting the server. After a failed start, the folder
         # would otherwise look as if `mcs nats init` had created it.
         folder.save_server_location(site.context, "")
-    await _start_server(site, folder, progress, postpone_restart=postpone_restart)
+    await apply_nats_server(site, folder, progress, postpone_restart=folder.url == previous_url)
     # If this machine cannot reach the server directly, commands use port forwarding instead.
     # A load balancer needs a moment to notice a restarted server, so try more than once.
     is_reachable = await _is_reachable(folder)
@@ -167,7 +157,7 @@ async def install_nats_server(
         is_reachable = await _is_reachable(folder)
     pod = build_port_forward_url(site.context, SERVER_NAMESPACE, SERVER_POD, PORT)
     folder.save_server_location(site.context, "" if is_reachable else pod)
-    await _wait_for_reload(folder, progress)
+    await wait_for_reload(folder, progress)
     progress.done(f"NATS runs in {site.name}, at {folder.url}")
 
 
@@ -215,43 +205,7 @@ def _list_needed_members(
     return [each for each in members if each.role is not NatsRole.AUDITOR]
 
 
-async def plan_nats_objects(
-    site: InstallationSite, *, checksum: str = "", port: int | None = None
-) -> tuple[list[Json], list[str]]:
-    """Return the NATS server's manifests, and messages about the manual changes that they keep."""
-    service = await site.read_if_exists(SERVICES, NATS_SERVICE, SERVER_NAMESPACE)
-    ports = (cast(int, each["port"]) for each in get_list(get_dict(service, "spec"), "ports"))
-    fixed_user = site.platform is not Platform.OPENSHIFT or await _runs_as_fixed_user(site)
-    objects = build_nats_manifests(
-        site.values, checksum=checksum, port=port or next(ports, PORT), fixed_user=fixed_user
-    )
-    return await keep_changed_fields(site, objects)
-
-
-def build_nats_manifests(
-    values: Values, *, port: int, checksum: str = "", fixed_user: bool = True
-) -> list[Json]:
-    """Build the objects of the NATS server with the values under `natsServer`."""
-    fixed_user = fixed_user and not get_value(values, "natsServer.openshift")
-    objects = build_nats_objects(exposed=True, checksum=checksum, port=port, fixed_user=fixed_user)
-    apply_nats_values(values, objects[-1])
-    return objects
-
-
-async def _runs_as_fixed_user(site: InstallationSite) -> bool:
-    """Return whether the installed NATS server runs with an explicit `runAsUser`.
-
-    That user owns the files on the server's volume, so an upgrade must keep the ID.
-    """
-    try:
-        server = await site.api.get(STATEFUL_SETS, NATS_SERVICE, namespace=SERVER_NAMESPACE)
-    except NotFound:
-        return False
-    context = get_dict(server.spec.template.spec, "securityContext")
-    return "runAsUser" in context and server.status.replicas >= server.spec.replicas
-
-
-async def _connect_to_nats_host(
+async def connect_to_nats_host(
     stack: AsyncExitStack, folder: CredentialsFolder
 ) -> InstallationSite:
     """Connect to the cluster in which `mcs install` deployed the NATS server of `folder`."""
@@ -277,9 +231,9 @@ async def check_folder_is_current(
     async with AsyncExitStack() as stack:
         server = await find_cluster_hosting_nats(sites)
         if server is None and folder.server_kube_context:
-            # Some commands work without that cluster, and `_start_server` repeats the check.
+            # Some commands work without that cluster, and `apply_nats_server` repeats the check.
             with suppress(BadSettings, ClusterError):
-                server = await _connect_to_nats_host(stack, folder)
+                server = await connect_to_nats_host(stack, folder)
         if server and (await compare_credentials(server, folder)).get(SERVER_SECRET):
             await check_server_users(server, folder)
 
@@ -288,62 +242,24 @@ async def is_nats_host_missing(folder: CredentialsFolder) -> bool:
     """Return whether the context that ran NATS is unreachable, deleted or now another cluster."""
     try:
         async with AsyncExitStack() as stack:
-            await _connect_to_nats_host(stack, folder)
+            await connect_to_nats_host(stack, folder)
     except (BadSettings, ClusterError) as error:
         return isinstance(error, BadSettings | Unreachable)
     return False
 
 
-async def update_nats_server(folder: CredentialsFolder, progress: InstallProgress) -> None:
+async def update_nats_server(
+    folder: CredentialsFolder, progress: InstallProgress, *, postpone_restart: bool = False
+) -> None:
     """Update the NATS server that `mcs install` created with the members in `folder`.
 
     Raises:
         NotReady, BadSettings, ClusterError: See `install_nats_server`.
     """
     async with AsyncExitStack() as stack:
-        await apply_nats_server(await _connect_to_nats_host(stack, folder), folder, progress)
-
-
-async def apply_nats_server(
-    site: InstallationSite, folder: CredentialsFolder, progress: InstallProgress
-) -> None:
-    """Apply all pending changes to the NATS server in `site`, and wait until it responds."""
-    await _start_server(site, folder, progress)
-    await _wait_for_reload(folder, progress)
-
-
-async def _start_server(
-    site: InstallationSite,
-    folder: CredentialsFolder,
-    progress: InstallProgress,
-    *,
-    postpone_restart: bool = False,
-) -> None:
-    secret = folder.read_server_secret()
-    digest = hashlib.sha256(msgspec.json.encode(secret, order="sorted")).hexdigest()
-    objects, _ = await plan_nats_objects(site, checksum=digest)
-    if postpone_restart and await is_nats_ready_with(site, checksum=digest):
-        objects = [each for each in objects if each["kind"] != STATEFUL_SETS.name]
-    revoked = await check_server_users(site, folder)
-    await site.apply([annotate_revoked_users(secret, revoked), *objects])
-    await wait_for_workloads(site, objects, progress)
-
-
-async def _wait_for_reload(folder: CredentialsFolder, progress: InstallProgress) -> None:
-    """Wait until the NATS server accepts exactly the members in the credentials folder.
-
-    Raises:
-        NotReady: The server has not loaded the new configuration within a minute.
-    """
-
-    async def poll() -> str:
-        try:
-            await reload_nats(folder)
-        except (BadSettings, LogError) as error:
-            return str(error)
-        return ""
-
-    await poll_until_ready(progress, "NATS", poll, limit_s=60.0)
+        host = await connect_to_nats_host(stack, folder)
+        await apply_nats_server(host, folder, progress, postpone_restart=postpone_restart)
+    await wait_for_reload(folder, progress)
 
 
 async def use_existing_nats_server(
@@ -363,7 +279,7 @@ async def use_existing_nats_server(
         )
     folder.update(_now(), add=_list_needed_members(folder, clusters, ui=ui))
     if folder.server_kube_context:
-        await update_nats_server(folder, progress)
+        await update_nats_server(folder, progress, postpone_restart=True)
     else:
         try:
             await reload_nats(folder)

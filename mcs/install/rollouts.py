@@ -10,12 +10,10 @@ from typing import Final, cast
 import msgspec
 
 import mcs
-from mcs.deployment.nats_objects import CHECKSUM_ANNOTATION, SERVER_POD
-from mcs.deployment.nats_server import SERVER_NAMESPACE
 from mcs.errors import ClusterError, NotReady
 from mcs.install.sites import NAMESPACE, InstallationSite
 from mcs.install.waiting import InstallProgress, poll_until_ready
-from mcs.kubernetes.json_data import Json, get_dict, get_list
+from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import EVENTS, PODS, Pod
 from mcs.kubernetes.status.rollout import (
     DEPLOYMENTS,
@@ -69,15 +67,6 @@ async def wait_for_replaced_pods(
 
     with suppress(NotReady):
         await poll_until_ready(progress, site.name, poll, _GRACE_PERIOD_S)
-
-
-async def is_nats_ready_with(site: InstallationSite, *, checksum: str) -> bool:
-    """Return whether the pod of the NATS server is ready, with this configuration checksum."""
-    pod = await site.read_if_exists(PODS, SERVER_POD, SERVER_NAMESPACE)
-    annotations = get_dict(get_dict(pod, "metadata"), "annotations")
-    conditions = get_list(get_dict(pod, "status"), "conditions")
-    is_ready = any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
-    return is_ready and annotations.get(CHECKSUM_ANNOTATION) == checksum
 
 
 async def _wait_for_workload(

@@ -9,7 +9,7 @@ from mcs.commands.install import install
 from mcs.deployment.values.chart import get_value
 from mcs.deployment.values.validation import list_value_names
 from mcs.errors import BadSettings
-from mcs.install.nats import build_nats_manifests
+from mcs.install.nats_rollout import build_nats_manifests
 from mcs.install.plan import build_cluster_manifests
 from mcs.install.shared_storage import build_storage_policy
 from mcs.install.site_values import apply_values, describe_object

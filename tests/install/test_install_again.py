@@ -18,7 +18,7 @@ from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import BadSettings
 from mcs.install import install as installation
-from mcs.install import nats
+from mcs.install import nats, nats_rollout
 from mcs.install.kept_access import GRANTED_ANNOTATION
 from mcs.install.uninstall import uninstall
 from mcs.kubernetes.objects.service_address import ServiceAddress
@@ -81,7 +81,8 @@ def install(plane, folder, monkeypatch):
     waits = ("wait_for_workloads", "wait_for_replaced_pods", "wait_for_clusters_to_join")
     for name in (*waits, "create_streams", "run_test_pods"):
         monkeypatch.setattr(installation, name, AsyncMock(return_value=set()))
-    for name in ("wait_for_workloads", "_wait_for_reload", "_is_reachable"):
+    monkeypatch.setattr(nats_rollout, "wait_for_workloads", AsyncMock())
+    for name in ("wait_for_reload", "_is_reachable"):
         monkeypatch.setattr(nats, name, AsyncMock())
     monkeypatch.setattr(installation, "warn_about_platforms_afterwards", lambda *_: nullcontext())
     monkeypatch.setattr("mcs.install.layout.connect_history", Mock(side_effect=BadSettings))

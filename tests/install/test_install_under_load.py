@@ -5,12 +5,10 @@ The tests build on each other. `test_install_rollout.py` and
 """
 
 import asyncio
-import compileall
 import contextlib
 
 import pytest
 
-from bench.commits import export_commit
 from tests.containers.served_pods import ECHO_PORT, build_pod, build_server, build_service
 from tests.containers.steady_load import SteadyLoad
 from tests.install.installed_relays import (
@@ -22,10 +20,7 @@ from tests.install.installed_relays import (
     wait_until_old_relays_are_gone,
 )
 from tests.install.recorded_settings import succeed
-from tools.cluster import mcs_image
-from tools.cluster.commands import BARE
-from tools.cluster.fresh_clusters import FreshClusters
-from tools.cluster.kubelet import NodeOptions
+from tests.install.released_version import NATS_POD, run_released_version
 
 pytestmark = [
     pytest.mark.kubernetes,
@@ -34,28 +29,14 @@ pytestmark = [
     pytest.mark.in_order,
 ]
 
-FIRST_RELEASE_WITH_RELAY = "202b983"
 # A target counts as lost after 40 seconds, and Kubernetes evicts its pods five minutes later.
 OUTAGE_S = 360
 
 
 @pytest.fixture(scope="module")
 def clusters(tmp_path_factory):
-    """Yield two clusters that run the released version and the load."""
-    tree = tmp_path_factory.mktemp("released")
-    assert export_commit(FIRST_RELEASE_WITH_RELAY, tree)
-    compileall.compile_dir(tree / "mcs", quiet=1)
-    image = mcs_image.write_layer(tree / "mcs-released.tar", tree)
-    # That release does not start on a platform that changes its webhook configuration.
-    options, node = {"c1": BARE, "c2": BARE}, NodeOptions(programs={image.stem: image})
-    made = FreshClusters(*options, services=True, options=options, node=node)
-    asyncio.run(made.__aenter__())
-    try:
-        asyncio.run(succeed(made, f"PYTHONPATH={tree} {INSTALL} --image {image.stem}:1"))
-        asyncio.run(SteadyLoad(*made.planes.values()).start())
+    with run_released_version(tmp_path_factory.mktemp("released")) as made:
         yield made
-    finally:
-        asyncio.run(made.__aexit__(None, None, None))
 
 
 @pytest.fixture
@@ -75,7 +56,7 @@ async def test_an_upgrade_from_the_released_version(clusters, load):
         await upgrade(clusters, "mcs:2")
 
     # The released relays survive a restart of NATS only if it happens to be fast.
-    nats = await clusters.planes["c1"].api.get("/api/v1/namespaces/mcs-nats/pods/nats-0")
+    nats = await clusters.planes["c1"].api.get(NATS_POD)
     for plane in clusters.planes.values():
         for relay in await plane.api.items(RELAYS):
             assert relay["metadata"]["creationTimestamp"] < nats["metadata"]["creationTimestamp"]

@@ -14,7 +14,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.commands.nats import nats as nats_command
 from mcs.deployment.nats_server import list_initial_members
 from mcs.errors import BadSettings, Forbidden, NotFound, NotReady, Unreachable
-from mcs.install import install, nats, nats_reload, uninstall
+from mcs.install import install, nats, nats_reload, nats_rollout, uninstall
 from mcs.install.ownership import create_namespaces
 from mcs.install.plan import InstallOptions
 from mcs.install.sites import InstallationSite
@@ -41,8 +41,8 @@ def host(monkeypatch):
     asyncio.run(create_namespaces(site, ["mcs-nats", "mcs-system"]))
     for module in nats, install, uninstall:
         monkeypatch.setattr(module, "connect_to_clusters", lambda *_, **__: nullcontext([site]))
-    monkeypatch.setattr(nats, "plan_nats_objects", AsyncMock(return_value=([], [])))
-    for module in nats, nats_reload:
+    monkeypatch.setattr(nats_rollout, "wait_for_workloads", AsyncMock())
+    for module in nats, nats_reload, nats_rollout:
         monkeypatch.setattr(module, "reload_nats", AsyncMock())
     return site
 

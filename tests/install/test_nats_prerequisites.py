@@ -7,8 +7,8 @@ import pytest
 
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import NotReady
-from mcs.install.nats import plan_nats_objects
 from mcs.install.nats_prerequisites import check_nats_load_balancer, check_nats_storage
+from mcs.install.nats_rollout import plan_nats_objects
 from mcs.install.sites import InstallationSite
 from mcs.kubernetes.kinds import STORAGE_CLASSES, Kind, MetadataOnlyObject, Node
 from mcs.kubernetes.objects.service_address import find_node_port_address
