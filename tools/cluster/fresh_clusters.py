@@ -28,6 +28,7 @@ from tools.cluster.kubelet import NodeOptions, install
 from tools.cluster.load_balancer import LoadBalancerController
 from tools.cluster.service_network import start_service_network
 from tools.installation import parts
+from tools.process.output import read_output
 from tools.servers.nats import locate_nats_server
 
 _ROOT = Path(__file__).parents[2]
@@ -89,8 +90,9 @@ class FreshClusters:
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.STDOUT,
+            process_group=0,
         )
-        output, _ = await child.communicate()
+        output, _ = await read_output(child)
         assert child.returncode is not None
         return child.returncode, output.decode()
 

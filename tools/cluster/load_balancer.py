@@ -12,7 +12,7 @@ from typing import Self
 
 from tools.cluster.api import Api, ApiError, Object
 
-_POLL_S = 0.2
+_POLL_S = 1.0
 _READ_BYTES = 64 * 1024
 
 

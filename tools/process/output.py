@@ -1,6 +1,9 @@
 """Waiting for the output of a short command."""
 
 import asyncio
+import os
+import signal
+from contextlib import suppress
 
 
 async def read_output(
@@ -14,5 +17,8 @@ async def read_output(
         return await child.communicate(stdin)
     finally:
         if child.returncode is None:
+            # A shell that leads a process group has children, which would keep the pipes open.
+            with suppress(ProcessLookupError):
+                os.killpg(child.pid, signal.SIGKILL)
             child.kill()
             await child.wait()
