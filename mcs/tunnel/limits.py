@@ -101,11 +101,13 @@ class TrafficMeter:
 
 
 class TenantUsage:
-    """One tenant's connections and memory, and the lines in which it waits for bandwidth.
+    """The connections and buffer memory that one tenant uses with a peer cluster.
 
     Attributes:
         borrowed_bytes: The tenant's part of `PeerBudget.borrowed_bytes`.
         borrowed_early_bytes: The part of that sum for connections that have read only a little.
+        senders: The lock that lets only one of its connections wait for outgoing bandwidth.
+        receivers: The same lock for incoming bandwidth.
     """
 
     def __init__(self) -> None:

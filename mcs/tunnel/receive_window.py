@@ -16,8 +16,9 @@ _SOCKET_BUFFER_BYTES: Final = 512 * 1024
 
 
 class ReceiveWindow:
-    """The peer's credit plus the received bytes that are still in memory.
+    """The flow-control window of one connection.
 
+    Its size is the bytes that the peer may still send, plus the received bytes in memory.
     A window that exceeds its initial size borrows the difference from the peer's budget.
     """
 
@@ -78,7 +79,8 @@ class ReceiveWindow:
         available = max(0, tenant_limit - tenant.borrowed_bytes + own) // 2
         if self._read_bytes >= _SOCKET_BUFFER_BYTES:
             return available
-        # A tenant's connections that may have stalled share a quarter, in smaller portions.
+        # This connection may have stalled. All such connections of a tenant together may borrow
+        # only a quarter of the buffer, and each gets a small part of what is left of that quarter.
         free = budget.buffer_bytes // 4 - tenant.borrowed_early_bytes + own
         return min(available, free // 16)
 
