@@ -41,7 +41,7 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
 
 # Each of these modules takes minutes. The order pairs modules that mostly wait with modules that
-# need a CPU core. The quickstart and the rollout each need more than a core, so they are far apart.
+# need a CPU core.
 LONGEST = (
     "tests/control_planes/test_outages.py",
     "tests/control_planes/test_quickstart.py",
@@ -52,13 +52,15 @@ LONGEST = (
     "tests/containers/test_same_pod.py",
     "tests/chaos/test_chaos.py",
     "tests/defects/test_defects.py",
-    "tests/install/test_install_rollout.py",
 )
+# This module needs more than a core for minutes, so it runs when the other workers are done.
+LAST = "tests/install/test_install_rollout.py"
 
 
 def pytest_collection_modifyitems(items):
     """Run the longest modules first, so that no worker is left with one while the others idle."""
     places = {module: place for place, module in enumerate(LONGEST)}
+    places[LAST] = len(LONGEST) + 1
     items.sort(key=lambda item: places.get(item.nodeid.partition("::")[0], len(LONGEST)))
 
 

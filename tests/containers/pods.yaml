@@ -127,8 +127,9 @@ ports: {main: {ports: [{containerPort: 80, name: http}, {containerPort: 53, prot
 guaranteed: {main: {resources: {limits: {cpu: 20m, memory: 32Mi}}}}
 burstable: {main: {resources: {requests: {cpu: 10m}, limits: {memory: 32Mi, ephemeral-storage: 1Gi}}}}
 resize-policy: {main: {resources: {limits: {cpu: 20m, memory: 32Mi}}, resizePolicy: [{resourceName: cpu, restartPolicy: NotRequired}, {resourceName: memory, restartPolicy: RestartContainer}]}}
-# containerd says OOMKilled only if it hears of the kill before the exit (its issue 8893): the shell outlives its child
-out-of-memory: {main: {resources: {limits: {memory: 32Mi}}, command: [sh, -c, "(a=xxxxxxxxxxxxxxxx; while true; do a=$a$a; done); code=$?; sleep 10; exit $code"]}}
+# containerd reports OOMKilled only if it already watches the new container, and receives the kill
+# before the exit (its issue 8893). The shell therefore waits before and after its child runs.
+out-of-memory: {main: {resources: {limits: {memory: 32Mi}}, command: [sh, -c, "sleep 10; (a=xxxxxxxxxxxxxxxx; while true; do a=$a$a; done); code=$?; sleep 10; exit $code"]}}
 overhead: {runtimeClassName: heavy, main: {resources: {requests: {cpu: 10m}}}}
 too-large: {main: {resources: {requests: {cpu: "64"}}}}
 
