@@ -53,7 +53,7 @@ LONGEST = (
     "tests/chaos/test_chaos.py",
     "tests/defects/test_defects.py",
 )
-# This module needs more than a core for minutes, so it runs when the other workers are done.
+# This module needs more than a core for minutes, so it starts after all other modules.
 LAST = "tests/install/test_install_rollout.py"
 
 

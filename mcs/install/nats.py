@@ -103,7 +103,7 @@ async def install_nats_server(
     """Create or repair the NATS server in `site`, and create credentials for `clusters`.
 
     `port` changes the port of the Service, and `ui` adds the credentials of the web UI.
-    A server that works is not restarted until `finish_nats_upgrade`.
+    If possible, the restart of a running server is postponed until `finish_nats_upgrade`.
 
     Raises:
         NotReady: The server does not start or gets no address.

@@ -6,9 +6,7 @@ import contextlib
 
 from bench.commits import export_commit
 from tests.containers.steady_load import SteadyLoad
-from tests.install.installed_relays import (
-    INSTALL,
-)
+from tests.install.installed_relays import INSTALL
 from tests.install.recorded_settings import succeed
 from tools.cluster import mcs_image
 from tools.cluster.commands import BARE
@@ -21,7 +19,10 @@ NATS_POD = "/api/v1/namespaces/mcs-nats/pods/nats-0"
 
 @contextlib.contextmanager
 def run_released_version(tree):
-    """Yield two clusters that run the release and a `SteadyLoad`. `tree` is an empty folder."""
+    """Yield two clusters that run the released version of mcs under steady HTTP load.
+
+    The source code of the release is extracted into the empty folder `tree`.
+    """
     assert export_commit(FIRST_RELEASE_WITH_RELAY, tree)
     compileall.compile_dir(tree / "mcs", quiet=1)
     image = mcs_image.write_layer(tree / "mcs-released.tar", tree)

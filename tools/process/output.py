@@ -17,7 +17,8 @@ async def read_output(
         return await child.communicate(stdin)
     finally:
         if child.returncode is None:
-            # A shell that leads a process group has children, which would keep the pipes open.
+            # If the command has its own process group, also kill its child processes. They would
+            # otherwise keep the pipes open.
             with suppress(ProcessLookupError):
                 os.killpg(child.pid, signal.SIGKILL)
             child.kill()
