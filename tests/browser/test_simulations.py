@@ -90,6 +90,23 @@ async def test_a_pod_that_exceeds_every_node_can_never_start_although_a_cluster_
         await expect(result.get_by_role("alert")).to_contain_text("is not valid YAML")
 
 
+async def test_commands_in_answers_and_errors_are_shown_as_code(gpu_ui):
+    async with shown(f"{gpu_ui}/#view=planning") as page:
+        result = page.get_by_role("region", name="Result")
+        manifest = page.get_by_role("textbox", name="Manifest")
+        await page.get_by_role("combobox", name="Source cluster").select_option("eks-us-east-1")
+        await manifest.fill("{apiVersion: example.com/v1, kind: Widget, metadata: {name: a}}")
+        await page.get_by_role("button", name="Check", exact=True).click()
+
+        await expect(result.locator("code")).to_have_text("mcs ask --assume-no-pods Widget")
+
+        error = '{"error": "Use `mcs <b>ask</b>`"}\n'
+        await page.route("**/api/ask?*", lambda route: route.fulfill(body=error))
+        await page.get_by_role("button", name="Check", exact=True).click()
+
+        await expect(result.get_by_role("alert").locator("code")).to_have_text("mcs <b>ask</b>")
+
+
 async def test_a_what_if_runs_by_keyboard_and_is_drawn_below_the_recorded_timeline(address):
     async with shown(f"{address}/#view=planning", viewport=NARROW) as page:
         await page.get_by_role("link", name="What-if").press("Enter")

@@ -281,7 +281,7 @@ def test_an_oversized_gang_and_an_unknown_kind_are_explained(ask):
           all would start now with 2 nvidia.com/gpu
         Widget/x
           cannot tell: mcs does not know whether the kind Widget of example.com/v1 creates pods.
-          If it creates none, use --assume-no-pods Widget
+          If it creates none, use `mcs ask --assume-no-pods Widget`
     """
     assert output.split() == example.split()
 

@@ -177,7 +177,7 @@ def _describe_unknown_kind(item: ManifestObject) -> str:
         return f"mcs does not know {kind}: check its apiVersion and kind"
     return (
         f"mcs does not know whether {kind} creates pods. If it creates none, use "
-        f"--assume-no-pods {item.kind}"
+        f"`mcs ask --assume-no-pods {item.kind}`"
     )
 
 

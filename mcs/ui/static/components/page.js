@@ -1,6 +1,7 @@
 // The building blocks of a view: its header, cards, headline figures and placeholders.
 import { html, nothing } from "../lit-html.js";
 import { renderIcon } from "./icons.js";
+import { renderCommands } from "./sentence.js";
 
 const renderBreadcrumbs = (breadcrumbs) => html`
   <nav class="breadcrumbs" aria-label="Breadcrumbs">
@@ -63,4 +64,6 @@ export const renderNotice = (tone, text) => html`
   <p class="notice tone-${tone}">${renderIcon("warning")}<span>${text}</span></p>`;
 
 export const renderError = (text) => html`
-  <p class="notice tone-bad" role="alert">${renderIcon("warning")}<span>${text}</span></p>`;
+  <p class="notice tone-bad" role="alert">
+    ${renderIcon("warning")}<span>${renderCommands(text)}</span>
+  </p>`;

@@ -2,6 +2,7 @@
 import { html, nothing } from "../lit-html.js";
 import { renderIcon } from "../components/icons.js";
 import { renderError, renderFacts, renderLoading } from "../components/page.js";
+import { renderSentence } from "../components/sentence.js";
 import { getPodTone, renderPodStatus, renderStatus } from "../components/status.js";
 import { createLookup } from "../core/api.js";
 import { getLogEnd } from "../core/live.js";
@@ -22,12 +23,6 @@ const COPIED_NOTICE_MS = 2000;
 
 const lookUpForecasts = createLookup("forecast");
 let copiedCommand = "";
-
-// Render a sentence from the server, in which backticks enclose commands.
-function renderSentence(text) {
-  return text.split(/`([^`]+)`/)
-    .map((part, index) => (index % 2 ? html`<code>${part}</code>` : localizeTimes(part)));
-}
 
 // Return the expected start of a pod that is pending in the present, or "".
 function describeForecast({ uid, verdicts, answer }) {
@@ -119,7 +114,7 @@ function renderExplanation({ explanation, error, hasEvidence }, events) {
       <p><a href=${linkToTime(createdMs)}>Go to its creation</a></p>
     </div>`;
   }
-  if (!explanation) return error ? renderError(renderSentence(error)) : renderLoading();
+  if (!explanation) return error ? renderError(localizeTimes(error)) : renderLoading();
   const { advice } = explanation.answer;
   return html`
     ${renderAnswer(explanation)}

@@ -2,7 +2,7 @@
 import { html, nothing } from "../../lit-html.js";
 import { renderCard, renderEmpty } from "../../components/page.js";
 import { renderPodLink } from "../../components/pod-link.js";
-import { renderSentence } from "../../components/sentence.js";
+import { renderPodReason } from "../../components/sentence.js";
 import { renderStatus } from "../../components/status.js";
 import { getForecasts } from "../../core/forecasts.js";
 import { linkToPods } from "../../core/router.js";
@@ -34,7 +34,7 @@ function renderReason(group, nowMs) {
   const requests = formatRequests(group.requests);
   return html`<li class="reason">
     <div class="reason-heading">
-      <h3>${renderSentence(group.summary)}</h3>
+      <h3>${renderPodReason(group.summary)}</h3>
       ${renderStatus("Pending", formatCount(group.count, "pod"))}
     </div>
     ${requests ? html`<p class="muted small">Total requests: ${requests}</p>` : nothing}

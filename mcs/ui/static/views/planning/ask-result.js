@@ -1,10 +1,11 @@
 // The result of a manifest check, with one card for each pod template.
 import { html, nothing } from "../../lit-html.js";
 import { getPageOffset, renderPager } from "../../components/pager.js";
+import { renderSentence } from "../../components/sentence.js";
 import { renderTable } from "../../components/table.js";
 import { linkToCluster, linkToPods } from "../../core/router.js";
 import { formatCount, formatNumber, sortResources, sum } from "../../format/amounts.js";
-import { formatAge, formatTimestamp, localizeTimes } from "../../format/times.js";
+import { formatAge, formatTimestamp } from "../../format/times.js";
 
 // The text and the tone of each answer, from the worst to the best.
 const ANSWERS = new Map([
@@ -23,13 +24,13 @@ const VERDICT_COLUMNS = [
     render: ({ cluster, never }) => html`<a href=${linkToCluster(cluster)}>${cluster}</a>
       <small class="ask-prospect muted">${never ? "Can never fit" : "Could fit later"}</small>`,
   },
-  { label: "Verdict", prose: true, render: ({ text }) => localizeTimes(text) },
+  { label: "Verdict", prose: true, render: ({ text }) => renderSentence(text) },
 ];
 
-// Turn a line of the command's output into a sentence. A leading name keeps its case.
-function toSentence(line) {
+// Render a line of the command's output as a sentence. A leading name keeps its case.
+function renderLine(line) {
   const text = line.replace(/^(?!mcs )[a-z](?=[a-z]*[ :,])/, (letter) => letter.toUpperCase());
-  return text.endsWith(".") ? text : `${text}.`;
+  return renderSentence(text.endsWith(".") ? text : `${text}.`);
 }
 
 function describeTemplate({ namespace, stage, pods, requests }) {
@@ -71,10 +72,10 @@ function renderVerdicts({ name, verdicts }, index) {
 
 function renderTemplate(template, index, snapshot) {
   const [label, tone] = ANSWERS.get(template.answer);
-  const lines = localizeTimes(template.text).split("\n").filter(Boolean);
+  const lines = template.text.split("\n").filter(Boolean);
   // The notes are the last lines. They are the whole answer if the object creates no pods.
-  const notes = lines.splice(Math.max(1, lines.length - template.notes.length)).map(toSentence);
-  const [outcome, ...remarks] = lines.map(toSentence);
+  const notes = lines.splice(Math.max(1, lines.length - template.notes.length)).map(renderLine);
+  const [outcome, ...remarks] = lines.map(renderLine);
   return html`<article class="card">
     <div class="card-header">
       <h2>${template.name}</h2><span class="badge tone-${tone}">${label}</span>

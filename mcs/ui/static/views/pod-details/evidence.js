@@ -1,13 +1,14 @@
 // The evidence in the pod details: each cluster's verdict, and the pod's events.
 import { html, nothing } from "../../lit-html.js";
 import { renderIcon } from "../../components/icons.js";
+import { renderSentence } from "../../components/sentence.js";
 import { getLogEnd } from "../../core/live.js";
 import { redraw } from "../../core/redraw.js";
 import { route } from "../../core/router.js";
 import { requestEvidence } from "../../core/selected-pod.js";
 import { getSelectedTime, linkToTime } from "../../core/selected-time.js";
 import { formatCount, formatRequests } from "../../format/amounts.js";
-import { formatDuration, formatTime, localizeTimes } from "../../format/times.js";
+import { formatDuration, formatTime } from "../../format/times.js";
 
 // A longer list of verdicts is shortened until the user asks for all of it.
 const MAX_VERDICTS = 6;
@@ -42,7 +43,9 @@ function renderVerdict(verdict, hasEvidence) {
   const [label, tone] = RESULTS[verdict.result] ?? [];
   const reasons = [
     ...verdict.bookings.map(describeBooking),
-    ...verdict.behind.map(({ time, text }) => html`${renderTimeLink(time)} ${localizeTimes(text)}`),
+    ...verdict.behind.map(({ time, text }) => (
+      html`${renderTimeLink(time)} ${renderSentence(text)}`
+    )),
   ];
   if (!hasEvidence) reasons.push("Reading the event log…");
   return html`<li><details @toggle=${({ target }) => target.open && requestEvidence()}>
@@ -51,7 +54,7 @@ function renderVerdict(verdict, hasEvidence) {
       <strong>${verdict.cluster}</strong>
       ${label ? html`<span class="badge tone-${tone}">${label}</span>` : nothing}
       <span class="verdict-text">
-        ${localizeTimes(verdict.text)}
+        ${renderSentence(verdict.text)}
         ${verdict.chosen_because ? ` (chosen: ${verdict.chosen_because})` : ""}
       </span>
     </summary>
@@ -114,7 +117,7 @@ export function renderPodEvents(pod, events) {
     const delay = html`<small class="muted">${formatDuration(delayMs)} later</small>`;
     return html`<li class=${Date.parse(time) > selectedMs ? "later" : nothing}>
       <span>${renderTimeLink(time)} ${delayMs >= 1000 ? delay : nothing}</span>
-      <span>${localizeTimes(removePodName(text, pod))}</span>
+      <span>${renderSentence(removePodName(text, pod))}</span>
     </li>`;
   };
   const hasLaterEvents = Date.parse(events.at(-1).time) > selectedMs;

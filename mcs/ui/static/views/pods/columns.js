@@ -1,7 +1,7 @@
 // The columns of tables that list pods.
 import { html, nothing } from "../../lit-html.js";
 import { renderPodLink } from "../../components/pod-link.js";
-import { renderSentence } from "../../components/sentence.js";
+import { renderPodReason } from "../../components/sentence.js";
 import { renderPodStatus } from "../../components/status.js";
 import { NO_VALUE } from "../../components/table.js";
 import { getSelectedResource, isAccelerator, listResources } from "../../core/resources.js";
@@ -14,7 +14,7 @@ export const renderDetail = (content) => (
 );
 
 export const renderReason = (reason) => (
-  reason ? html`<span class="pod-reason">${renderSentence(reason)}</span>` : nothing
+  reason ? html`<span class="pod-reason">${renderPodReason(reason)}</span>` : nothing
 );
 
 export const renderClusterLink = (name) => html`<a href=${linkToCluster(name)}>${name}</a>`;
