@@ -20,6 +20,7 @@ from mcs.install.waiting import DEFAULT_TIMEOUT_S, InstallProgress, poll_until_r
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, PODS, Metadata
 from mcs.kubernetes.pod_state import PROXY_STATES, get_pod_state
+from mcs.kubernetes.pods.service_meshes import NO_MESH_ANNOTATIONS, NO_MESH_LABELS
 from mcs.names import OPEN_NAMESPACE, Keys, format_virtual_node_name
 from mcs.settings import SOURCE, TARGET
 
@@ -145,7 +146,13 @@ def _build_test_pod(source: InstallationSite, target: str, image: str) -> Json:
         "kind": "Pod",
         "metadata": {
             "name": _POD,
-            "annotations": {keys.elect_annotation: "", keys.clustername_annotation: target},
+            # A mesh sidecar would keep the pod in its source, or prevent it from completing.
+            "labels": NO_MESH_LABELS,
+            "annotations": {
+                keys.elect_annotation: "",
+                keys.clustername_annotation: target,
+                **NO_MESH_ANNOTATIONS,
+            },
         },
         "spec": {
             "restartPolicy": "Never",

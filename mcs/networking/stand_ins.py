@@ -24,6 +24,7 @@ from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import NOTHING, CamelCaseStruct, Pod, ServiceSpec
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.scale_down import SAFE_TO_EVICT
+from mcs.kubernetes.pods.service_meshes import NO_MESH_ANNOTATIONS, NO_MESH_LABELS
 from mcs.names import EXCLUDE_FROM_BACKUP, RELAY_APP, STAND_IN_PORT, Keys, format_stand_in_namespace
 
 STAND_IN_APP: Final = "mcs-stand-in"
@@ -32,16 +33,10 @@ STAND_IN_CONTAINER: Final = "stand-in"
 # A stand-in opts out of service meshes, because their proxies would hide the client's address.
 STAND_IN_LABELS: Final = {
     "app.kubernetes.io/name": STAND_IN_APP,
-    "sidecar.istio.io/inject": "false",
-    "istio.io/dataplane-mode": "none",
-    "kuma.io/sidecar-injection": "disabled",
+    **NO_MESH_LABELS,
     **EXCLUDE_FROM_BACKUP,
 }
-STAND_IN_ANNOTATIONS: Final = {
-    SAFE_TO_EVICT: "true",
-    "linkerd.io/inject": "disabled",
-    "consul.hashicorp.com/connect-inject": "false",
-}
+STAND_IN_ANNOTATIONS: Final = {SAFE_TO_EVICT: "true", **NO_MESH_ANNOTATIONS}
 READINESS_PORT: Final = 10199
 """The port of a stand-in's readiness probe, which the stand-in cannot forward."""
 MAX_PORT: Final = 65535

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+import yaml
 
 from tools.polling import eventually
 
@@ -15,6 +16,24 @@ DEFAULT_DENY = {
     "metadata": {"name": "deny", "namespace": "ml"},
     "spec": {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]},
 }
+# This policy rejects a test pod into which Istio or Linkerd could inject a sidecar.
+REQUIRE_MESH_OPT_OUT = """
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: mesh}
+spec:
+  matchConstraints:
+    namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: mcs-test}}
+    resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}]
+  validations:
+  - expression: object.metadata.labels['sidecar.istio.io/inject'] == 'false'
+  - expression: object.metadata.annotations['linkerd.io/inject'] == 'disabled'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: mesh}
+spec: {policyName: mesh, validationActions: [Deny]}
+"""
 
 
 async def test_add_ons_cause_warnings_until_the_remedies_are_applied(clusters):
@@ -34,9 +53,12 @@ async def test_add_ons_cause_warnings_until_the_remedies_are_applied(clusters):
     await succeed(f"{C1} label namespace ml istio.io/dataplane-mode=ambient")
     await succeed(f"{C2} create quota few --hard services=3")
     await clusters.planes["c2"].apply([DEFAULT_DENY])
+    for plane in clusters.planes.values():
+        await plane.apply(list(yaml.safe_load_all(REQUIRE_MESH_OPT_OUT)))
 
     output = await succeed("mcs install kind-c1 kind-c2 --share-namespace ml")
 
+    assert "A test pod from kind-c1 ran in kind-c2" in output
     assert "kind-c1: Istio ambient mode" in output
     assert "kind-c2: Service quota" in output
     assert "kind-c2: NetworkPolicies in namespace ml" in output
