@@ -6,14 +6,12 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
-from mcs.app.history import connect_history
 from mcs.deployment.manifests import SCHEDULER_APP, UI_APP
-from mcs.deployment.nats_accounts import NatsRole
 from mcs.deployment.settings_variables import POLICY_VARIABLES, PolicyValues
 from mcs.deployment.values.trees import find_value, mentions_value
 from mcs.errors import BadSettings, LogError, NoSuchMoment
 from mcs.events.decisions import DEFAULT_POLICY
-from mcs.install.nats import build_log_source, find_cluster_hosting_nats
+from mcs.install.nats import connect_as_operator, find_cluster_hosting_nats
 from mcs.install.plan import InstallOptions
 from mcs.install.sites import InstallationSite
 
@@ -135,9 +133,8 @@ async def _read_recorded_scheduler(folder: CredentialsFolder) -> _RecordedSchedu
     """Read the scheduler's status from the event log, which may not exist yet."""
     if not folder.exists():
         return _RecordedScheduler()
-    source = build_log_source(folder, NatsRole.OPERATOR)
     try:
-        async with connect_history(source, name="mcs install") as history:
+        async with connect_as_operator(folder) as history:
             scheduler = (await history.status()).scheduler
     except (BadSettings, LogError, NoSuchMoment):
         # The event log is not readable yet, so report that there is no scheduler. `mcs install`

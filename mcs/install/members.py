@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
-from mcs.app.history import connect_history
-from mcs.deployment.nats_accounts import NatsRole
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.settings_variables import POLICY_VARIABLES, PolicyValues, format_option_name
 from mcs.events.weights import DEFAULT_WEIGHT
-from mcs.install.nats import build_log_source
+from mcs.install.nats import connect_as_operator
 from mcs.install.rollouts import read_last_log_line
 from mcs.install.sites import NAMESPACE, InstallationSite
 from mcs.install.waiting import InstallProgress, poll_until_ready
@@ -24,8 +22,7 @@ _TIMEOUT_S = 120.0
 
 async def find_taken_names(uids: Mapping[str, str], folder: CredentialsFolder) -> set[str]:
     """Return the cluster names in `uids` under which a cluster with another UID has joined."""
-    source = build_log_source(folder, NatsRole.OPERATOR)
-    async with connect_history(source, name="mcs uninstall") as history:
+    async with connect_as_operator(folder, "mcs uninstall") as history:
         members = (await history.at()).membership.members
     return {
         name
@@ -48,9 +45,7 @@ async def wait_for_clusters_to_join(
     Raises:
         NotReady: A cluster is not ready in time. The message includes its agent's last log line.
     """
-    async with connect_history(
-        build_log_source(folder, NatsRole.OPERATOR), name="mcs install"
-    ) as history:
+    async with connect_as_operator(folder) as history:
         state = await history.at()
 
         async def poll() -> str:

@@ -7,7 +7,7 @@ import datetime as dt
 import ipaddress
 import time
 from collections.abc import Iterable, Sequence
-from contextlib import AsyncExitStack, suppress
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
 from typing import Final
 from urllib.parse import urlparse, urlsplit
 
@@ -16,6 +16,7 @@ from mcs.adapters.nats.credentials import reload_tls_context
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.streams import compare_stream_configs, create_or_validate_streams
 from mcs.adapters.nats.transports import close_transport, open_transport
+from mcs.app.history import connect_history
 from mcs.app.log_source import LogSource, open_nats
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD
@@ -53,6 +54,7 @@ from mcs.kubernetes.objects.service_address import (
     is_load_balancer_provisioning,
 )
 from mcs.ports import Patch
+from mcs.query.history import History
 
 # The seconds to wait for a load balancer controller to react to the new NATS Service, before
 # falling back to a node port.
@@ -309,6 +311,13 @@ async def create_streams(folder: CredentialsFolder, progress: InstallProgress) -
         return ""
 
     await poll_until_ready(progress, "NATS", poll, limit_s=60.0)
+
+
+def connect_as_operator(
+    folder: CredentialsFolder, command: str = "mcs install"
+) -> AbstractAsyncContextManager[History]:
+    """Open the log with the operator's credentials. NATS shows `command` as the client's name."""
+    return connect_history(build_log_source(folder, NatsRole.OPERATOR), name=command)
 
 
 def build_log_source(folder: CredentialsFolder, role: NatsRole) -> LogSource:

@@ -9,10 +9,8 @@ from collections.abc import Collection, Sequence
 from contextlib import AsyncExitStack
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
-from mcs.app.history import connect_history
-from mcs.deployment.nats_accounts import NatsRole
 from mcs.events.frames import SCHEMA
-from mcs.install.nats import build_log_source, connect_to_nats_host
+from mcs.install.nats import connect_as_operator, connect_to_nats_host
 from mcs.install.nats_rollout import apply_nats_server, is_restart_pending, wait_for_reload
 from mcs.install.rollouts import wait_for_replaced_pods
 from mcs.install.sites import InstallationSite
@@ -60,8 +58,7 @@ async def _find_clusters_with_old_relays(
     folder: CredentialsFolder, upgraded: Collection[str]
 ) -> set[str]:
     """Return the other active clusters that have a relay and an agent of an earlier release."""
-    source = build_log_source(folder, NatsRole.OPERATOR)
-    async with connect_history(source, name="mcs install") as history:
+    async with connect_as_operator(folder) as history:
         members = (await history.at()).membership.members
         return {
             name

@@ -4,10 +4,8 @@ import json
 from typing import NamedTuple
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
-from mcs.app.history import connect_history
-from mcs.deployment.nats_accounts import NatsRole
 from mcs.events.decisions import Policy
-from mcs.install.nats import build_log_source
+from mcs.install.nats import connect_as_operator
 
 LABEL_KEYS = ("country", "price", "spot", "tier")
 
@@ -32,7 +30,7 @@ async def succeed(clusters, command):
 
 async def read_recorded_settings(clusters):
     folder = CredentialsFolder(clusters.folder / ".config/mcs/nats")
-    async with connect_history(build_log_source(folder, NatsRole.OPERATOR), name="test") as history:
+    async with connect_as_operator(folder) as history:
         state = await history.at()
     labels = {
         cluster: {key: node.labels[key] for key in LABEL_KEYS if key in node.labels}

@@ -37,7 +37,7 @@ async def choose(tmp_path, monkeypatch, sites, *, silent_s=0, policy=None, value
     world.heartbeat("a")
     await export_to_folder(WorldLog(world).broker, tmp_path / "log")
     exported = LogSource(folder=str(tmp_path / "log"))
-    monkeypatch.setattr(layout, "build_log_source", lambda *_: exported)
+    monkeypatch.setattr("mcs.install.nats.build_log_source", lambda *_: exported)
     folder = CredentialsFolder(tmp_path / "nats")
     members = list_initial_members(["a", "b"])
     folder.update(dt.datetime.now(dt.UTC), add=members, server_hosts=["nats.example.com"])

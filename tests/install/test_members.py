@@ -42,7 +42,7 @@ async def test_the_verb_agrees_with_the_number_of_named_clusters(
     world.cycle()
     await export_to_folder(WorldLog(world).broker, tmp_path / "log")
     exported = LogSource(folder=str(tmp_path / "log"))
-    monkeypatch.setattr(members, "build_log_source", lambda *_: exported)
+    monkeypatch.setattr("mcs.install.nats.build_log_source", lambda *_: exported)
     sites = [InstallationSite(name, name, None) for name in names]
     progress = RecordedProgress()
 
@@ -58,7 +58,7 @@ async def test_the_wait_fails_if_the_active_scheduler_has_another_policy(tmp_pat
     world.cycle()
     await export_to_folder(WorldLog(world).broker, tmp_path / "log")
     exported = LogSource(folder=str(tmp_path / "log"))
-    monkeypatch.setattr(members, "build_log_source", lambda *_: exported)
+    monkeypatch.setattr("mcs.install.nats.build_log_source", lambda *_: exported)
     monkeypatch.setattr(members, "_TIMEOUT_S", 0.0)
     arguments = ([], CredentialsFolder(tmp_path), RecordedProgress())
 

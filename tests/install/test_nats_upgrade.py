@@ -34,8 +34,9 @@ def finish(tmp_path, monkeypatch):
         world.observe("c2", subjects.CLUSTER, ClusterHeartbeat(relay=relay), schema=schema)
         world.cycle()
         await export_to_folder(WorldLog(world).broker, tmp_path / "log")
+        exported = LogSource(folder=str(tmp_path / "log"))
+        monkeypatch.setattr("mcs.install.nats.build_log_source", lambda *_: exported)
         for name, replacement in {
-            "build_log_source": lambda *_: LogSource(folder=str(tmp_path / "log")),
             "connect_to_nats_host": AsyncMock(return_value=sites["c1"]),
             "is_restart_pending": AsyncMock(return_value=is_pending),
             "wait_for_reload": AsyncMock(),
