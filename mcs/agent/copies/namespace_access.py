@@ -31,9 +31,14 @@ ROLE_BINDINGS: Final = Kind(
     MetadataOnlyObject, "RoleBinding", "rolebindings", api=f"{RBAC_GROUP}/v1"
 )
 RETRY_S: Final = 2.0
-# This is the retry delay after a Forbidden error. The agent has to keep retrying, because
-# Kubernetes does not notify it when the missing permission is granted.
-FORBIDDEN_RETRY_S: Final = 300.0
+# The retry delay after a Forbidden error doubles between these limits. The first retries come soon,
+# because the admission policy reads the namespace from a cache that may not have the label yet.
+MIN_FORBIDDEN_RETRY_S: Final = 0.25
+MAX_FORBIDDEN_RETRY_S: Final = 300.0
+# A Forbidden error is logged only after the delay has grown to this length.
+WARNING_RETRY_S: Final = 4.0
+# The agent may not watch RoleBindings, so it lists them to notice changes by other clients.
+RELIST_INTERVAL_S: Final = 60.0
 # The cleanup of a disabled namespace waits this long, so that writes in flight can finish.
 CLEANUP_DELAY_S: Final = 1.0
 # After this time, the agent gives up its access even if the cleanup keeps failing.
@@ -58,6 +63,7 @@ class NamespaceAccessController:
         self._clock = clock
         self._user = user
         self._bound: set[str] = set()
+        self._forbidden_retry_s: dict[str, float] = {}
         self._namespaces = NamespaceInformer(cluster, clock, self._on_namespace)
         self._queue = WorkQueue(
             self._reconcile,
@@ -69,6 +75,26 @@ class NamespaceAccessController:
 
     async def run(self) -> None:
         """Create and delete RoleBindings until cancelled."""
+        self._bound = await self._list_bound_namespaces()
+        async with TaskGroup() as tasks:
+            tasks.create_task(self._namespaces.run())
+            tasks.create_task(self._queue.run())
+            await self._namespaces.synced.wait()
+            while True:
+                await self._clock.sleep(RELIST_INTERVAL_S)
+                await self._queue_foreign_changes()
+
+    async def _queue_foreign_changes(self) -> None:
+        """Queue the namespaces in which another client has deleted or created the RoleBinding."""
+        expected = self._bound.copy()
+        listed = await self._list_bound_namespaces()
+        # The list may or may not include the changes that the agent made during the request.
+        changed = (expected ^ listed) - (expected ^ self._bound)
+        self._bound ^= changed
+        for namespace in sorted(changed):
+            self._queue.add(namespace)
+
+    async def _list_bound_namespaces(self) -> set[str]:
         listed = await retry(
             lambda: self._cluster.list(ROLE_BINDINGS, fields=f"metadata.name={COPIES_ROLE}"),
             self._clock,
@@ -77,10 +103,7 @@ class NamespaceAccessController:
             wait_s=RETRY_S,
             max_wait_s=60.0,
         )
-        self._bound = {item.metadata.namespace for item in listed.items}
-        async with TaskGroup() as tasks:
-            tasks.create_task(self._namespaces.run())
-            tasks.create_task(self._queue.run())
+        return {item.metadata.namespace for item in listed.items}
 
     def _on_namespace(self, before: Namespace | None, after: Namespace | None) -> None:
         if after is not None:
@@ -97,6 +120,7 @@ class NamespaceAccessController:
         elif not wanted and namespace in self._bound and not await self._clean_up(namespace):
             return CLEANUP_DELAY_S
         self._disabled_s.pop(namespace, None)
+        retry_s = self._forbidden_retry_s.pop(namespace, MIN_FORBIDDEN_RETRY_S)
         if wanted == (namespace in self._bound):
             return None
         try:
@@ -111,13 +135,15 @@ class NamespaceAccessController:
                     await self._cluster.delete(ROLE_BINDINGS, COPIES_ROLE, namespace=namespace)
                 self._bound.discard(namespace)
         except Forbidden as error:
-            _logger.warning(
-                "cannot update the RoleBinding in %s (%s): "
-                "run `mcs install` or `helm upgrade` again",
-                namespace,
-                error,
-            )
-            return FORBIDDEN_RETRY_S
+            if retry_s >= WARNING_RETRY_S:
+                _logger.warning(
+                    "cannot update the RoleBinding in %s (%s): "
+                    "run `mcs install` or `helm upgrade` again",
+                    namespace,
+                    error,
+                )
+            self._forbidden_retry_s[namespace] = min(2 * retry_s, MAX_FORBIDDEN_RETRY_S)
+            return retry_s
         return None
 
     async def _clean_up(self, namespace: str) -> bool:
