@@ -35,7 +35,11 @@ TEXT_HEADERS: Final = (("content-type", "text/plain; charset=utf-8"),)
 # web page opens many connections.
 RECORD_INTERVAL_S: Final = 60.0
 _ERROR_BYTES: Final = 64 * 1024
-_REMEDY: Final = (
+_LOGS_REMEDY: Final = (
+    ". The namespace must be enabled for mcs in the cluster where the pod runs. "
+    "To check this, run: mcs check -n {namespace}"
+)
+_EXEC_REMEDY: Final = (
     ". The cluster where the pod runs allows this with: kubectl create rolebinding {role} "
     "--namespace {namespace} --clusterrole {role} --serviceaccount {agent}"
 )
@@ -77,6 +81,15 @@ class TextResponse:
 
     async def close(self) -> None:
         """Do nothing, because there is no connection to close."""
+
+
+def _format_remedy(subresource: PodStreamSubresource, namespace: str, error: str) -> str:
+    """Return the sentence to append to the API server's message for a forbidden request."""
+    if subresource is PodStreamSubresource.LOG:
+        return _LOGS_REMEDY.format(namespace=namespace)
+    match = _SERVICE_ACCOUNT_PATTERN.search(error)
+    agent = match[1] if match else "mcs-system:mcs-agent"
+    return _EXEC_REMEDY.format(namespace=namespace, role=EXEC_ROLE, agent=agent)
 
 
 class PodStreamServer:
@@ -125,9 +138,7 @@ class PodStreamServer:
             # name. Replace the delegate's name with the proxy's name.
             text = (await read_error_text(exchange)).replace(f'"{meta.name}"', f'"{request.pod}"')
             if exchange.response.status == 403:
-                match = _SERVICE_ACCOUNT_PATTERN.search(text)
-                agent = match[1] if match else "mcs-system:mcs-agent"
-                text += _REMEDY.format(namespace=meta.namespace, role=EXEC_ROLE, agent=agent)
+                text += _format_remedy(request.subresource, meta.namespace, text)
             return TextResponse(500 if exchange.response.status >= 500 else 400, text)
         except (ClusterError, Unavailable) as error:
             return TextResponse(500, f"cannot reach the API server of the pod's target: {error}")

@@ -142,6 +142,15 @@ async def test_the_error_for_a_forbidden_connection_names_the_proxy_and_the_miss
     assert target.published == []
 
 
+async def test_the_error_for_forbidden_logs_does_not_advise_to_allow_exec():
+    target = Target(TextResponse(403, '{"kind":"Status","message":"forbidden","code":403}'))
+
+    _, text = await target.ask("c1", "u1", PodStreamSubresource.LOG)
+
+    assert "mcs-agent-exec" not in text
+    assert text.endswith("mcs check -n ns")
+
+
 async def test_a_pod_stream_request_returns_500_if_the_targets_api_server_is_unreachable():
     target = Target(Unreachable("connection refused"))
 
