@@ -51,6 +51,8 @@ sleep infinity
 # This script creates the machine, blocks until its stdin closes, and then cleans up. The pipe also
 # closes if the parent is killed. The arguments are the folder ($0), the cgroup ($1), the Service IP
 # ($2) and the init script ($3).
+# The containers of pods without cgroups share the cgroup `k8s.io` with those of other machines.
+# Their cgroups must be removed too, because every later kubelet would read them all at its start.
 _GUARD_SCRIPT = """
 unshare --net --mount --pid --fork --kill-child --mount-proc sh -c "$3" "$0" "$2" </dev/null &
 echo $!
@@ -60,6 +62,9 @@ wait
 for _ in 1 2 3 4 5 6 7 8 9 10; do
   find /sys/fs/cgroup -depth -type d -path "*/$1*" -exec rmdir {} + 2>/dev/null && break
   sleep 0.2
+done
+for path in "$0"/containerd/io.containerd.grpc.v1.cri/*/*; do
+  rmdir /sys/fs/cgroup/k8s.io/"${path##*/}" /sys/fs/cgroup/*/k8s.io/"${path##*/}" 2>/dev/null
 done
 rm -rf "$0"
 """

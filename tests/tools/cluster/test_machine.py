@@ -1,6 +1,7 @@
 """Tests of simulated machines: real containers, network partitions and cleanup."""
 
 import asyncio
+import os
 import signal
 import socket
 import subprocess
@@ -32,7 +33,8 @@ async def main():
     async with ControlPlane("killed", node=NodeOptions()) as plane:
         await plane.apply(sys.argv[1])
         await plane.api.wait_pod("web", "Running")
-        print(plane.folder, plane.machine.cgroup, flush=True)
+        tasks = plane.machine.root / "run/containerd/io.containerd.runtime.v2.task/k8s.io"
+        print(plane.folder, plane.machine.cgroup, *os.listdir(tasks), flush=True)
         os.kill(os.getpid(), signal.SIGKILL)
 asyncio.run(main())
 """
@@ -102,17 +104,18 @@ def test_killing_a_test_cleans_up_its_clusters_processes_network_links_cgroups_a
         [sys.executable, "-c", KILLED, POD], capture_output=True, text=True, check=False
     )
     assert output.returncode == -signal.SIGKILL, output.stderr
-    folder, name = output.stdout.split()
+    folder, name, *containers = output.stdout.split()
+    assert len(containers) == 2, "expected the sandbox and the container of the pod"
     asyncio.run(
         eventually(
-            lambda: list_leftovers(folder, name),
+            lambda: list_leftovers(folder, name, containers),
             accept=lambda left: not left,
             timeout_s=CLEANUP_TIMEOUT_S,
         )
     )
 
 
-def list_leftovers(folder, name):
+def list_leftovers(folder, name, containers):
     """Return the processes, links, cgroups and files of a machine that remain on this host."""
     processes = [
         path.parent.name
@@ -120,7 +123,9 @@ def list_leftovers(folder, name):
         if folder.encode() in read_if_exists(path)
     ]
     links = [path.name for path in Path("/sys/class/net").iterdir() if path.name.startswith(name)]
-    groups = [str(path) for path in Path("/sys/fs/cgroup").glob(f"**/{name}")]
+    groups = [
+        path for path, _, _ in os.walk("/sys/fs/cgroup") if Path(path).name in {name, *containers}
+    ]
     return [*processes, *links, *groups, *([folder] if Path(folder).exists() else [])]
 
 
