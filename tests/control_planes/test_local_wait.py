@@ -187,8 +187,11 @@ async def test_a_held_pod_cannot_be_bound_and_keeps_its_hold(case):
     for url in here, f"{here}/status":
         with pytest.raises(ApiError, match="only mcs changes the label"):
             await api.merge(url, {"metadata": {"labels": {HOLD: None}}})
-    with pytest.raises(ApiError, match="removes the finalizer"):
-        await api.merge(here, {"metadata": {"finalizers": None}})
+    # The webhook restores the finalizer, so the admission policy has no reason to refuse.
+    before = await api.get(here)
+    after = await api.merge(here, {"metadata": {"finalizers": None}})
+    assert after["metadata"]["finalizers"] == before["metadata"]["finalizers"]
+    assert after["metadata"]["labels"][HOLD] == before["metadata"]["labels"][HOLD]
 
 
 async def test_a_gate_that_is_opened_only_as_the_last_one_does_not_block_the_pod(case):
