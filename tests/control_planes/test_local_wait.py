@@ -192,6 +192,9 @@ async def test_a_held_pod_cannot_be_bound_and_keeps_its_hold(case):
     after = await api.merge(here, {"metadata": {"finalizers": None}})
     assert after["metadata"]["finalizers"] == before["metadata"]["finalizers"]
     assert after["metadata"]["labels"][HOLD] == before["metadata"]["labels"][HOLD]
+    async with keep_stopped(case.federation.agents["c1"]):
+        with pytest.raises(ApiError, match="removes the finalizer"):
+            await api.merge(here, {"metadata": {"finalizers": None}})
 
 
 async def test_a_gate_that_is_opened_only_as_the_last_one_does_not_block_the_pod(case):
