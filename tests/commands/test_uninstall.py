@@ -55,7 +55,7 @@ def member(monkeypatch):
     state = State()
     state.membership.members["c2"] = ClusterMember(name="c2", uid="other")
     history = nullcontext(AsyncMock(at=AsyncMock(return_value=state)))
-    monkeypatch.setattr("mcs.install.members.connect_history", lambda *_, **__: history)
+    monkeypatch.setattr("mcs.install.members.connect_as_operator", lambda *_, **__: history)
     return state.membership.members["c2"]
 
 
