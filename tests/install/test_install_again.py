@@ -85,7 +85,7 @@ def install(plane, folder, monkeypatch):
     for name in ("wait_for_reload", "_is_reachable"):
         monkeypatch.setattr(nats, name, AsyncMock())
     monkeypatch.setattr(installation, "warn_about_platforms_afterwards", lambda *_: nullcontext())
-    monkeypatch.setattr("mcs.install.layout.connect_history", Mock(side_effect=BadSettings))
+    monkeypatch.setattr("mcs.install.layout.connect_as_operator", Mock(side_effect=BadSettings))
     monkeypatch.setattr(
         nats,
         "find_load_balancer_address",
