@@ -51,8 +51,9 @@ sleep infinity
 # This script creates the machine, blocks until its stdin closes, and then cleans up. The pipe also
 # closes if the parent is killed. The arguments are the folder ($0), the cgroup ($1), the Service IP
 # ($2) and the init script ($3).
-# The containers of pods without cgroups share the cgroup `k8s.io` with those of other machines.
-# Their cgroups must be removed too, because every later kubelet would read them all at its start.
+# Without `NodeOptions.pod_cgroups`, containerd creates each container's cgroup below `k8s.io`,
+# which all machines share. The script removes this machine's cgroups from `k8s.io`, because every
+# kubelet scans all cgroups of the host when it starts.
 _GUARD_SCRIPT = """
 unshare --net --mount --pid --fork --kill-child --mount-proc sh -c "$3" "$0" "$2" </dev/null &
 echo $!

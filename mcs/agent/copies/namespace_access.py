@@ -35,9 +35,10 @@ RETRY_S: Final = 2.0
 # because the admission policy reads the namespace from a cache that may not have the label yet.
 MIN_FORBIDDEN_RETRY_S: Final = 0.25
 MAX_FORBIDDEN_RETRY_S: Final = 300.0
-# A Forbidden error is logged only after the delay has grown to this length.
+# Brief refusals are normal, so the agent warns only once the retry delay has reached this value.
 WARNING_RETRY_S: Final = 4.0
-# The agent may not watch RoleBindings, so it lists them to notice changes by other clients.
+# The agent has no permission to watch RoleBindings. It lists them at this interval instead, to
+# detect changes by other clients.
 RELIST_INTERVAL_S: Final = 60.0
 # The cleanup of a disabled namespace waits this long, so that writes in flight can finish.
 CLEANUP_DELAY_S: Final = 1.0
@@ -88,7 +89,8 @@ class NamespaceAccessController:
         """Queue the namespaces in which another client has deleted or created the RoleBinding."""
         expected = self._bound.copy()
         listed = await self._list_bound_namespaces()
-        # The list may or may not include the changes that the agent made during the request.
+        # Skip the namespaces whose RoleBinding the agent itself changed during the list request,
+        # because the response can be outdated for those namespaces.
         changed = (expected ^ listed) - (expected ^ self._bound)
         self._bound ^= changed
         for namespace in sorted(changed):
