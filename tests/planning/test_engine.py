@@ -27,10 +27,28 @@ from tests.support.priorities import POLICY
 from tests.support.recordings import record
 
 UIDS = {f"u{n}" for n in range(20)}
+# In seed 21, deferrals fill the cycle in which a group becomes overdue.
+FAST_SEEDS = (*range(4), 21)
+
+
+def run_real_cycle(real, simulated):
+    """Run a cycle in the real world, and copy all decisions but deferrals to the simulated world.
+
+    Return the copied decisions, and whether the cycle ended early while it recorded deferrals.
+    """
+    events, is_complete = decide(real.state)
+    others = tuple(each for each in events if not isinstance(each, PodDeferred))
+    real._append(events or (SchedulerHeartbeat(),))
+    simulated._append(others or (SchedulerHeartbeat(),))
+    return others, not is_complete and bool(events) and isinstance(events[-1], PodDeferred)
 
 
 @pytest.mark.parametrize(
-    "seed", [*range(4), *(pytest.param(n, marks=pytest.mark.soak) for n in range(4, 100))]
+    "seed",
+    [
+        *FAST_SEEDS,
+        *(pytest.param(n, marks=pytest.mark.soak) for n in range(100) if n not in FAST_SEEDS),
+    ],
 )
 @pytest.mark.parametrize("order", ["age", "fair"])
 def test_a_scheduler_that_never_defers_makes_the_same_other_decisions(seed, order, monkeypatch):
@@ -38,11 +56,14 @@ def test_a_scheduler_that_never_defers_makes_the_same_other_decisions(seed, orde
     real, simulated = (CrowdedWorld(seed, fair_sharing=order == "fair") for _ in range(2))
 
     for step in range(60):
-        expected = decide(real.state).events
         events = decide(simulated.state, defers=False).events
-        assert events == tuple(e for e in expected if not isinstance(e, PodDeferred)), step
-        for world, decisions in (real, expected), (simulated, events):
-            world._append(decisions or (SchedulerHeartbeat(),))
+        expected, was_cut_short = run_real_cycle(real, simulated)
+        # After a full cycle, the real scheduler continues at once with the remaining steps.
+        while was_cut_short and len(expected) < len(events):
+            remaining, was_cut_short = run_real_cycle(real, simulated)
+            expected += remaining
+        assert events == expected, step
+        for world in real, simulated:
             world.carry_out(events)
             world.change()
 

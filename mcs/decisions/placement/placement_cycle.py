@@ -57,8 +57,8 @@ StopCondition = Callable[[Turn], bool]
 class PlacementCycle:
     """The part of a scheduling cycle that places, defers and moves pods.
 
-    To defer a pod is to record why it waits. If `defers` is false, the cycle skips that step, which
-    changes none of its other decisions.
+    To defer a pod is to record why it waits. If `defers` is false, the cycle skips that step. Its
+    other decisions are then the same, unless the deferrals would have filled the cycle.
 
     Attributes:
         placed: The node of each pod that the cycle has placed so far, by UID.
