@@ -27,14 +27,14 @@ from tests.support.priorities import POLICY
 from tests.support.recordings import record
 
 UIDS = {f"u{n}" for n in range(20)}
-# In seed 21, deferrals fill the cycle in which a group becomes overdue.
+# In seed 21, `PodDeferred` events reach a cycle's size limit, which delays a `GroupChanged`.
 FAST_SEEDS = (*range(4), 21)
 
 
 def run_real_cycle(real, simulated):
-    """Run a cycle in the real world, and copy all decisions but deferrals to the simulated world.
+    """Run a cycle on `real`, and copy its decisions to `simulated`, except for `PodDeferred`.
 
-    Return the copied decisions, and whether the cycle ended early while it recorded deferrals.
+    Return the copied decisions, and whether the cycle ended early after a `PodDeferred` event.
     """
     events, is_complete = decide(real.state)
     others = tuple(each for each in events if not isinstance(each, PodDeferred))
