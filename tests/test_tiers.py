@@ -99,6 +99,24 @@ def test_the_time_limit_also_applies_when_a_failed_test_is_retried(tmp_path):
     assert "1 failed, 1 rerun" in done.stdout
 
 
+MIXED_TIERS = """
+import pytest
+
+def test_first(request):
+    print("limit:", *request.node.get_closest_marker("timeout").args)
+
+@pytest.mark.soak
+def test_long(): ...
+"""
+
+
+@pytest.mark.parametrize(("selection", "limit_s"), [("", 1200), ("not soak", 120)])
+def test_the_slowest_selected_tier_of_a_module_sets_its_time_limit(tmp_path, selection, limit_s):
+    done = run_pytest(tmp_path, MIXED_TIERS, "-s", "-m", selection)
+
+    assert f"limit: {limit_s}\n" in done.stdout
+
+
 def test_tests_are_skipped_only_because_of_the_kubernetes_version_or_the_operating_system():
     """A test that is skipped for a missing tool lets its tier pass without having run."""
     skips = [

@@ -46,12 +46,26 @@ def tier_of(item):
 
 
 def pytest_itemcollected(item):
-    """Add the marks of the tier and of the time limit, before `-m` selects tests."""
+    """Add the mark of the tier, before `-m` selects tests."""
     tier = tier_of(item)
     if tier != "fast":
         item.add_marker(tier)
-    if not item.get_closest_marker("timeout"):
-        item.add_marker(pytest.mark.timeout(TIME_LIMITS_S[tier]))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(items):
+    """Give each selected test the time limit of the slowest selected tier in its module.
+
+    The first test of a module sets up the fixtures for all the others, including the soak tests.
+    """
+    result = yield
+    limits_s = {}
+    for item in items:
+        limits_s[item.path] = max(limits_s.get(item.path, 0), TIME_LIMITS_S[tier_of(item)])
+    for item in items:
+        if not item.get_closest_marker("timeout"):
+            item.add_marker(pytest.mark.timeout(limits_s[item.path]))
+    return result
 
 
 @pytest.hookimpl(wrapper=True)
