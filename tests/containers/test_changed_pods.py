@@ -16,12 +16,17 @@ from tools.cluster.api import ApiError
 from tools.cluster.controlplane import KubectlFailed
 from tools.cluster.kubelet import NodeOptions
 from tools.federation import Federation
+from tools.installation.parts import get_kubernetes_minor
 from tools.polling import eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd")]
 
 TOPOLOGY = {"topology.kubernetes.io/zone": "north-b", "topology.kubernetes.io/region": "north"}
 TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount"  # a well-known path
+
+needs_resize = pytest.mark.skipif(
+    get_kubernetes_minor() < (1, 33), reason="pods can be resized since Kubernetes 1.33"
+)
 
 
 @pytest.fixture(scope="module")
@@ -138,28 +143,36 @@ async def test_a_target_that_does_not_allow_exec_refuses_debug_containers(federa
     assert "ephemeralContainers" not in (await pod.target.api.get(pod.delegate))["spec"]
 
 
-async def test_the_agent_can_neither_debug_nor_resize_an_unrelated_pod(federation):
-    pod = await RemotePod(federation, "unrelated").start()
+@pytest.mark.parametrize(
+    ("subresource", "spec"),
+    [
+        ("ephemeralcontainers", {"ephemeralContainers": [{"name": "look", "image": "shell"}]}),
+        pytest.param("resize", {"activeDeadlineSeconds": 5}, marks=needs_resize),
+    ],
+    ids=["debug", "resize"],
+)
+async def test_the_agent_can_neither_debug_nor_resize_an_unrelated_pod(
+    federation, subresource, spec
+):
+    pod = await RemotePod(federation, f"unrelated-{subresource}").start()
     await allow_exec(pod.target, pod.namespace)
     main = {"name": "main", "image": "shell", "resources": sized("10m", "32Mi")}
     plain = {"metadata": {"name": "plain"}, "spec": {"containers": [main], "nodeName": "absent"}}
     await pod.target.api.create(f"{pod.objects}/pods", plain)
     agent = await pod.target.api_for("mcs-system/mcs-agent")
 
-    for subresource, spec in (
-        ("ephemeralcontainers", {"ephemeralContainers": [{"name": "look", "image": "shell"}]}),
-        ("resize", {"activeDeadlineSeconds": 5}),
-    ):
+    async def find_refusal():
+        with pytest.raises(ApiError) as refused:
+            await agent.merge(f"{pod.objects}/pods/plain/{subresource}", {"spec": spec})
+        return str(refused.value)
 
-        async def find_refusal(subresource=subresource, spec=spec):
-            with pytest.raises(ApiError) as refused:
-                await agent.merge(f"{pod.objects}/pods/plain/{subresource}", {"spec": spec})
-            return str(refused.value)
-
-        # RBAC refuses the request too, until the new RoleBindings have taken effect.
-        await eventually(find_refusal, accept=lambda text: "may resize only delegates" in text)
+    # RBAC refuses the request too, until the new RoleBindings have taken effect.
+    await eventually(find_refusal, accept=lambda text: "may resize only delegates" in text)
 
 
+@pytest.mark.skipif(
+    get_kubernetes_minor() < (1, 34), reason="pods have observedGeneration since Kubernetes 1.34"
+)
 async def test_a_resize_reaches_the_container_and_the_scheduler_unless_the_target_refuses_it(
     federation,
 ):
@@ -192,12 +205,19 @@ async def test_a_resize_reaches_the_container_and_the_scheduler_unless_the_targe
     assert status["containerStatuses"][0]["resources"] == sized("60m", "48Mi")
 
 
-async def test_a_pod_without_a_node_can_neither_be_debugged_nor_resized(federation):
+async def test_a_pod_without_a_node_cannot_be_debugged(federation):
     pod = RemotePod(federation, "unbound")
     await pod.create(container={"resources": sized("1000", "32Mi")})
 
     with pytest.raises(KubectlFailed, match="has no node yet"):
         await pod.kubectl("debug", "p", "--image=shell", "--profile=general")
+
+
+@needs_resize
+async def test_a_pod_without_a_node_cannot_be_resized(federation):
+    pod = RemotePod(federation, "unbound-resize")
+    await pod.create(container={"resources": sized("1000", "32Mi")})
+
     with pytest.raises(KubectlFailed, match="has no node yet"):
         await pod.resize(sized("50m", "32Mi"))
 
