@@ -27,6 +27,7 @@ from tests.containers.served_pods import (
 )
 from tools.cluster.api import ApiError
 from tools.cluster.kubelet import NodeOptions
+from tools.installation.parts import get_kubernetes_minor
 
 pytestmark = [
     pytest.mark.kubernetes,
@@ -152,6 +153,9 @@ async def test_a_drain_waits_for_the_replacements_and_no_replica_becomes_unready
         assert get_ready_condition(old) == get_ready_condition(new)
 
 
+@pytest.mark.skipif(
+    get_kubernetes_minor() < (1, 33), reason="pods can be resized since Kubernetes 1.33"
+)
 async def test_stand_ins_get_freed_cpu_before_a_waiting_pod_and_without_a_restart(federation):
     source, [batch] = federation.planes[SOURCE], await list_pods(federation, "batch")
     waiting = build_pod("waiting", build_server("waiting", {}))
