@@ -19,6 +19,7 @@ import ipaddress
 import shutil
 import tempfile
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import UTC, datetime
 from pathlib import Path
 
 from tools.cluster import commands, kubelet
@@ -220,11 +221,16 @@ class ControlPlane(ManagedResource):
         """Simulate an unresponsive node, which stops sending heartbeats and updating its pods.
 
         KWOK ignores a node whose Lease has another holder, so this method takes over the Lease and
-        never
-        renews it. Kubernetes evicts the pods of an unresponsive node only if another node is
+        never renews it. Kubernetes evicts the pods of an unresponsive node only if another node is
         healthy.
         """
-        lease = {"holderIdentity": _SILENCED_HOLDER, "leaseDurationSeconds": 10**6}
+        lease = {
+            "holderIdentity": _SILENCED_HOLDER,
+            "leaseDurationSeconds": 10**6,
+            # If a Lease changes without a new time, Kubernetes 1.37 considers its own cache stale
+            # and leaves the node Ready.
+            "renewTime": datetime.now(UTC).isoformat(timespec="microseconds"),
+        }
         await self.api.merge(f"{_LEASES_PATH}/{node_name}", {"spec": lease})
 
     async def revive(self, node_name: str) -> None:
