@@ -18,9 +18,8 @@ import logging
 from typing import Final
 
 from mcs.errors import Conflict, NotFound
-from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import LEASES, PODS, Lease
-from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE, LEASE_RENEWAL_S
+from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE, LEASE_RENEWAL_S, build_lease_patch
 from mcs.names import PROVIDER, RELAY_APP, VIRTUAL_NODE_TAINT, format_virtual_node_name
 from mcs.networking.agentless_status import (
     AddressedProxy,
@@ -114,20 +113,19 @@ class VirtualNodeKeeper:
     async def _reconcile(self, node: str) -> float | None:
         if (lease := self._get_lease(node)) is None:
             return None
-        clock = self._context.clock
-        age_s = clock.monotonic() - self._renewed_s[node]
+        age_s = self._context.clock.monotonic() - self._renewed_s[node]
         if not _is_held_by_relay(lease):
             if age_s < TAKEOVER_S:
                 return TAKEOVER_S - age_s
             # Without stand-ins, the addresses on this node may belong to a joined network.
             if any(map(self._stand_ins.list_for_proxy, self._proxies.get(node, ()))):
                 _logger.warning("no agent renews the Lease of node %s, so the relay takes it", node)
-                await self._patch_lease(lease, {"holderIdentity": RELAY_APP})
+                await self._renew_lease(lease)
             return RECHECK_S
         # If an update fails, the Lease is not renewed, and Kubernetes makes all proxies unready.
         is_serving = await self._update_proxies(node)
         if is_serving and age_s >= LEASE_RENEWAL_S:
-            await self._patch_lease(lease, {"renewTime": format_metav1_micro_time(clock.now())})
+            await self._renew_lease(lease)
         return RECHECK_S
 
     async def _update_proxies(self, node: str) -> bool:
@@ -159,10 +157,17 @@ class VirtualNodeKeeper:
                     return stand_in
         return None
 
-    async def _patch_lease(self, lease: Lease, spec: Json) -> None:
-        """Change a Lease, unless an agent or another replica has changed it first."""
-        meta = lease.metadata
-        patch = {"metadata": {"resourceVersion": meta.resource_version}, "spec": spec}
+    async def _renew_lease(self, lease: Lease) -> None:
+        """Take over or renew a Lease, unless an agent or another replica has changed it first.
+
+        A takeover must also advance `renewTime`. If the last change of a Lease leaves that field
+        alone, Kubernetes 1.37 considers its own cache stale and keeps the node Ready.
+        """
+        meta, at = lease.metadata, format_metav1_micro_time(self._context.clock.now())
+        patch = {
+            "metadata": {"resourceVersion": meta.resource_version},
+            **build_lease_patch(holder=RELAY_APP, at=at),
+        }
         with contextlib.suppress(Conflict, NotFound):
             await self._context.cluster.patch(LEASES, meta.name, patch, namespace=meta.namespace)
 

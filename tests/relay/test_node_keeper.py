@@ -91,6 +91,14 @@ async def test_a_proxy_follows_its_stand_in_and_the_lease_expires_without_a_read
         assert await is_lease_renewed(path)
 
 
+async def test_a_takeover_advances_the_renewal_time_even_without_a_ready_stand_in():
+    async with run_without_agent() as path:
+        await set_readiness(path.source, "False", NAMESPACE)
+
+        assert await is_lease_renewed(path)
+        assert not await is_lease_renewed(path)
+
+
 async def test_a_proxy_that_was_unready_for_another_reason_stays_unready():
     async with run_without_agent() as path:
         await set_readiness(path.source, "False", reason="ReadinessGatesNotReady")
