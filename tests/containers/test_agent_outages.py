@@ -202,3 +202,21 @@ async def test_without_an_agent_the_pods_of_a_dead_target_are_unready_until_it_r
         await wait_for_readiness(federation, f"{PODS}/remote", "True")
         await load.wait_until_requests_succeed()
     await wait_for_readiness(federation, NODE, "True", "ClusterReady")
+
+
+@pytest.mark.soak
+async def test_a_lease_expires_if_the_relay_takes_it_over_without_a_ready_stand_in(federation):
+    async with keep_stopped(federation.relays[TARGET]):
+        await wait_for_object(
+            federation,
+            STAND_INS,
+            lambda pods: all(
+                get_ready_condition(pod)["status"] == "False" for pod in pods["items"]
+            ),
+        )
+        async with keep_stopped(federation.agents[SOURCE]):
+            await wait_for_object(
+                federation, LEASE, lambda lease: lease["spec"]["holderIdentity"] == RELAY_APP
+            )
+            await wait_for_readiness(federation, NODE, "Unknown", "NodeStatusUnknown")
+    await wait_for_readiness(federation, f"{PODS}/remote", "True")
