@@ -46,7 +46,7 @@ def tier_of(item):
 
 
 def pytest_itemcollected(item):
-    """Add the mark of the tier, before `-m` selects tests."""
+    """Mark a test as `e2e` or `soak`, so that `pytest -m` can select it by its tier."""
     tier = tier_of(item)
     if tier != "fast":
         item.add_marker(tier)

@@ -160,8 +160,8 @@ class VirtualNodeKeeper:
     async def _renew_lease(self, lease: Lease) -> None:
         """Take over or renew a Lease, unless an agent or another replica has changed it first.
 
-        A takeover must also advance `renewTime`. If the last change of a Lease leaves that field
-        alone, Kubernetes 1.37 considers its own cache stale and keeps the node Ready.
+        A takeover must also advance `renewTime`. Otherwise, the node controller of Kubernetes 1.37
+        treats its cached Lease as stale, and keeps the node Ready after the Lease has expired.
         """
         meta, at = lease.metadata, format_metav1_micro_time(self._context.clock.now())
         patch = {

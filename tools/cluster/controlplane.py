@@ -18,10 +18,11 @@ import asyncio
 import ipaddress
 import shutil
 import tempfile
+import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from datetime import UTC, datetime
 from pathlib import Path
 
+from mcs.runtime.timestamps import format_metav1_micro_time
 from tools.cluster import commands, kubelet
 from tools.cluster.api import Api, Object
 from tools.cluster.certificates import Authority, create_signing_key
@@ -227,9 +228,9 @@ class ControlPlane(ManagedResource):
         lease = {
             "holderIdentity": _SILENCED_HOLDER,
             "leaseDurationSeconds": 10**6,
-            # If a Lease changes without a new time, Kubernetes 1.37 considers its own cache stale
-            # and leaves the node Ready.
-            "renewTime": datetime.now(UTC).isoformat(timespec="microseconds"),
+            # If a Lease changes but its renewTime does not, the node controller of Kubernetes 1.37
+            # treats its cached Lease as stale and keeps the node Ready.
+            "renewTime": format_metav1_micro_time(time.time()),
         }
         await self.api.merge(f"{_LEASES_PATH}/{node_name}", {"spec": lease})
 
