@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+from datetime import datetime
 from typing import Final
 
 from mcs.errors import Conflict, NotFound
@@ -42,6 +43,8 @@ RECHECK_S: Final = 2.0
 # A proxy loses its address this long before the kubelet kills its terminating stand-in.
 WITHDRAWAL_S: Final = 15.0
 WORKERS: Final = 4
+# Kubernetes ignores a renewal whose `renewTime` is not later than the previous one.
+_MIN_ADVANCE_S: Final = 0.001
 
 _logger = logging.getLogger(__name__)
 
@@ -163,10 +166,13 @@ class VirtualNodeKeeper:
         A takeover must also advance `renewTime`. Otherwise, the node controller of Kubernetes 1.37
         treats its cached Lease as stale, and keeps the node Ready after the Lease has expired.
         """
-        meta, at = lease.metadata, format_metav1_micro_time(self._context.clock.now())
+        meta, at_s = lease.metadata, self._context.clock.now()
+        if last_renewal := lease.spec.renew_time:
+            # The last renewal can be in the future, because it used another machine's clock.
+            at_s = max(at_s, datetime.fromisoformat(last_renewal).timestamp() + _MIN_ADVANCE_S)
         patch = {
             "metadata": {"resourceVersion": meta.resource_version},
-            **build_lease_patch(holder=RELAY_APP, at=at),
+            **build_lease_patch(holder=RELAY_APP, at=format_metav1_micro_time(at_s)),
         }
         with contextlib.suppress(Conflict, NotFound):
             await self._context.cluster.patch(LEASES, meta.name, patch, namespace=meta.namespace)

@@ -53,8 +53,9 @@ async def run_without_agent():
         yield path
 
 
-async def renew_like_an_agent(path):
-    patch = build_lease_patch(holder=NODE, at=format_metav1_micro_time(path.peers.clock.now()))
+async def renew_like_an_agent(path, clock_skew_s=0):
+    at = format_metav1_micro_time(path.peers.clock.now() + clock_skew_s)
+    patch = build_lease_patch(holder=NODE, at=at)
     await path.source.api.patch(LEASES, NODE, patch, namespace=LEASE_NAMESPACE)
 
 
@@ -63,7 +64,7 @@ async def is_lease_renewed(path):
     before = await path.source.api.get(LEASES, NODE, namespace=LEASE_NAMESPACE)
     await asyncio.sleep(LEASE_SECONDS)
     after = await path.source.api.get(LEASES, NODE, namespace=LEASE_NAMESPACE)
-    return after.spec.renew_time != before.spec.renew_time
+    return after.spec.renew_time > before.spec.renew_time
 
 
 async def show(path):
@@ -91,8 +92,10 @@ async def test_a_proxy_follows_its_stand_in_and_the_lease_expires_without_a_read
         assert await is_lease_renewed(path)
 
 
-async def test_a_takeover_advances_the_renewal_time_even_without_a_ready_stand_in():
+@pytest.mark.parametrize("clock_skew_s", [-300, 0, 300])
+async def test_a_takeover_advances_the_renewal_time_even_without_a_ready_stand_in(clock_skew_s):
     async with run_without_agent() as path:
+        await renew_like_an_agent(path, clock_skew_s)
         await set_readiness(path.source, "False", NAMESPACE)
 
         assert await is_lease_renewed(path)
