@@ -64,7 +64,8 @@ async def is_lease_renewed(path):
     before = await path.source.api.get(LEASES, NODE, namespace=LEASE_NAMESPACE)
     await asyncio.sleep(LEASE_SECONDS)
     after = await path.source.api.get(LEASES, NODE, namespace=LEASE_NAMESPACE)
-    return after.spec.renew_time > before.spec.renew_time
+    assert after.spec.renew_time >= before.spec.renew_time
+    return after.spec.renew_time != before.spec.renew_time
 
 
 async def show(path):
