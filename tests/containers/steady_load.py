@@ -20,10 +20,11 @@ from tests.containers.served_pods import (
 )
 from tools.polling import eventually
 
+# The arguments of `echo` are unquoted, so that the shell joins all output into one line.
 _REQUESTS = """
 while true; do
   for host in {hosts}; do
-    echo "$(date +%T) $host $(timeout 30 wget -qO- http://$host 2>&1 | xargs)"
+    echo $(date +%T) $host $(timeout 30 wget -qO- http://$host 2>&1)
   done
   sleep 0.2
 done
