@@ -6,10 +6,10 @@ from simulator.campaign import run_block
 from simulator.plan_generator import FIRST_FAILOVER_SEED
 from tests.support.seeds import SEEDS
 
+SOAK = [pytest.param(first, first + 50, marks=pytest.mark.soak) for first in range(0, SEEDS, 50)]
 
-@pytest.mark.parametrize(
-    ("first", "end"), [(15, 17), pytest.param(0, SEEDS, marks=pytest.mark.soak)]
-)
+
+@pytest.mark.parametrize(("first", "end"), [(15, 17), *SOAK])
 def test_no_pod_runs_twice_after_a_late_manifest_request_or_a_change_of_leader(first, end):
     block = run_block(FIRST_FAILOVER_SEED + first, FIRST_FAILOVER_SEED + end)
 
