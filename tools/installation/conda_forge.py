@@ -31,8 +31,9 @@ def download(packages: Iterable[str], version: str, programs: Iterable[str], fol
         raise DownloadFailed("micromamba is not installed")
     with tempfile.TemporaryDirectory(dir=folder.parent, prefix=".conda-") as scratch:
         environment = Path(scratch) / "environment"
+        # Do not add `--quiet`, because that option also suppresses the error messages.
         command = [
-            *(micromamba, "create", "--quiet", "--yes", "--no-deps"),
+            *(micromamba, "create", "--yes", "--no-deps"),
             *(f"--root-prefix={scratch}", f"--prefix={environment}"),
             *("--override-channels", "--channel=conda-forge"),
             *(f"{package}=={version}" for package in packages),
