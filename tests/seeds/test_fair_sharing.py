@@ -4,9 +4,9 @@ import pytest
 
 from simulator.campaign import run_block
 from simulator.plan_generator import FAIR_SHARING_OFFSET, FIRST_FAIR_SHARING_SEED
-from tests.support.seeds import SEEDS
+from tests.support.seeds import split_soak_seeds
 
-SOAK = [pytest.param(first, first + 25, marks=pytest.mark.soak) for first in range(0, SEEDS, 25)]
+SOAK = split_soak_seeds(25)
 OTHER_RANGES = sorted({*range(0, FAIR_SHARING_OFFSET, 10_000_000)} - {FIRST_FAIR_SHARING_SEED})
 
 

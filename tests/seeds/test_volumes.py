@@ -4,9 +4,9 @@ import pytest
 
 from simulator.campaign import run_block
 from simulator.plan_generator import FIRST_VOLUMES_SEED
-from tests.support.seeds import SEEDS
+from tests.support.seeds import split_soak_seeds
 
-SOAK = [pytest.param(first, first + 50, marks=pytest.mark.soak) for first in range(0, SEEDS, 50)]
+SOAK = split_soak_seeds(50)
 
 
 @pytest.mark.parametrize(
