@@ -34,6 +34,8 @@ CHECK_INTERVAL_S: Final = 5.0
 # The interval while the target is still testing a pod, or has not yet seen its address.
 QUICK_INTERVAL_S: Final = 0.2
 MAX_QUICK_CHECKS: Final = 25
+# The interval while the target does not respond. Its pods get no traffic until a check succeeds.
+OUTAGE_INTERVAL_S: Final = 1.0
 CHECK_TIMEOUT_S: Final = 10.0
 WORKERS: Final = 16
 _MAX_ANSWER_BYTES: Final = 4096
@@ -108,7 +110,7 @@ class ReachabilityChecker:
                         f"the relay of cluster {target} does not respond. Check that its "
                         f"Deployment mcs-relay runs, and that both clusters can reach NATS"
                     )
-                break
+                return OUTAGE_INTERVAL_S
             for pod, result in zip(batch, results, strict=True):
                 if result in {UNTESTED, NO_DELEGATE} and pod.quick_checks < MAX_QUICK_CHECKS:
                     pod.quick_checks += 1

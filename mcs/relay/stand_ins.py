@@ -105,7 +105,7 @@ class StandInListener:
             if greeting.port:
                 await self._forward(connection, data, greeting, stand_in, stand_in.route)
             else:
-                await self._instruct(connection, stand_in.uid)
+                await self._instruct(connection, stand_in.uid, is_ready=stand_in.is_ready)
         except (Unavailable, TimeoutError) as error:
             _logger.info("closing a connection from %s: %s", address, str(error) or "timed out")
             connection.abort()
@@ -118,9 +118,11 @@ class StandInListener:
             await self._any_changed.wait()
         return stand_in if stand_in and address in stand_in.addresses else None
 
-    async def _instruct(self, connection: DuplexConnection, uid: str) -> None:
+    async def _instruct(self, connection: DuplexConnection, uid: str, *, is_ready: bool) -> None:
         """Send a stand-in its ports and the reachability of its pod, for as long as it exists."""
-        problem: str | None = None
+        # A stand-in that comes from another replica stays ready until a check fails. The first
+        # check can be slow, because a node drain often restarts that replica and NATS together.
+        problem = "" if is_ready else None
         while (stand_in := self._stand_ins.get(uid)) and (route := stand_in.route):
             pod = CheckedPod(self._build_check(stand_in.proxy, route), problem)
             self._subscriptions[uid] = pod.changed
@@ -143,7 +145,7 @@ class StandInListener:
         is_due = False
         while (stand_in := self._stand_ins.get(uid)) and stand_in.route == route:
             pod.check = self._build_check(stand_in.proxy, route)
-            # Wait for the first result, so that a stand-in from another replica stays ready.
+            # Wait for the first result, so that a new stand-in does not log a false problem.
             if pod.problem is not None or is_due:
                 proxy = self._context.pods.get(stand_in.proxy)
                 is_needed = proxy is not None and proxy.addresses[:1] == stand_in.addresses[:1]

@@ -172,7 +172,7 @@ class Tunnels:
             try:
                 session = await self._find_session(cluster, retry=retry)
             except NoAnswer:
-                if tenant:
+                if retry:
                     # A process without sessions sends no heartbeats that would reveal an outage.
                     await self._publisher.probe(self._build_subject(cluster, self._cluster, "none"))
                 attempts_started_s = self._clock.monotonic()

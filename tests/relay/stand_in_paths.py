@@ -17,6 +17,7 @@ from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.sealing import PlainSealing
 from mcs.testing.tcp import MemoryTcpNetwork
 from mcs.testing.udp import MemoryUdpNetwork
+from mcs.tunnel.limits import TunnelLimits
 from mcs.tunnel.tunnels import Tunnels
 from tests.tunnel.peers import Peers, read_all
 
@@ -64,12 +65,20 @@ class RelayCluster:
         self.network = RecordingNetwork()
         self._peers, self._settings = peers, RelaySettings(cluster=name, roles=(role,))
         self._tasks = []
+        self.bus = None
 
-    def start_relay(self):
-        name, clock, bus = self._settings.cluster, self._peers.clock, self._peers.broker.connect()
+    def start_relay(self, **limits):
+        name, clock = self._settings.cluster, self._peers.clock
+        bus = self.bus = self._peers.broker.connect()
         id = f"{name}-{clock.monotonic()}"
         tunnels = Tunnels(
-            name, "relay", bus=bus, sealing=PlainSealing(name), clock=clock, draw_id=lambda: id
+            name,
+            "relay",
+            bus=bus,
+            sealing=PlainSealing(name),
+            clock=clock,
+            draw_id=lambda: id,
+            limits=TunnelLimits(**limits),
         )
         context = RelayContext(
             self._settings,
