@@ -78,7 +78,8 @@ def measure_what_if(recording: Recording) -> tuple[float, float, int]:
         The CPU seconds for reading the log, the CPU seconds for one simulation, and the number of
         simulated pods.
     """
-    recorder = WhatIfRecorder(begin_ms=0)
+    first = recording.messages[Stream.OBSERVATIONS][0]
+    recorder = WhatIfRecorder(begin_ms=first.time_ns // 1_000_000)
     read_s = measure_replay(recording, State(recorder))
     demand = recorder.build_recording(0)
     gc.collect()
