@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from mcs.errors import Unavailable
 from mcs.ports import ChildProcessRunner
 from mcs.projections.state import State
+from mcs.projections.team_shares import read_team_usage
 from mcs.query.listings.clusters import list_clusters
 from mcs.query.listings.pod_table import PodTable
 from mcs.query.status.web_view import WebUiFederationView, build_web_view
@@ -90,10 +91,11 @@ class CurrentViewBuilder:
         def build() -> tuple[WebUiFederationView, PodTable]:
             return build_web_view(state, state.now_ns), PodTable(state)
 
-        # `list_clusters` refreshes cached arrays of node data as a side effect. Call it before
-        # forking, because a refresh in the child process is lost when the child exits, and every
-        # child would have to repeat the work.
+        # These functions refresh caches as a side effect. Call them before forking, because a
+        # refresh in the child process is lost when the child exits, and every child would have to
+        # repeat the work.
         list_clusters(state)
+        read_team_usage(state)
         position = state.position
         try:
             data = await self._fork.start(lambda: pickle.dumps(build(), pickle.HIGHEST_PROTOCOL))

@@ -19,6 +19,7 @@ from mcs.events import subjects
 from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.names import parse_cluster_name
 from mcs.ports import ChildProcessRunner, RequestReplyClient
+from mcs.projections.team_shares import read_team_usage
 from mcs.query.errors import NotInLog
 from mcs.query.history import History
 from mcs.query.pods.references import PodOrWorkload
@@ -133,6 +134,9 @@ class QueryServer:
                     )
                 cache = self._cached.cache
                 state = await cache.at(moment.ends) if query.at else cache.state
+                if isinstance(query, WhyQuery) and not query.at:
+                    # Refresh this cache in the server, or each child would read all nodes and pods.
+                    read_team_usage(state)
                 # The cache modifies `state` in place whenever other tasks run. Do not await
                 # anything before the fork, or the child could get the state of a different time.
                 encoded = await self._fork.start(

@@ -14,6 +14,7 @@ from mcs.query.errors import NotInLog
 from mcs.query.listings.pods import PodFilter
 from mcs.query.pods.references import PodOrWorkload
 from mcs.query.scoped import slots
+from mcs.query.scoped.answers import compute_response
 from mcs.query.scoped.client import ScopedQueryClient
 from mcs.query.scoped.messages import decode_answer
 from mcs.query.scoped.server import MAX_RUNNING_TIME_S, QueryServer
@@ -93,6 +94,20 @@ async def test_the_sender_of_a_request_determines_the_source_cluster():
         assert await list_names(site.connect("c2")) == []
         with pytest.raises(BadName):
             await list_names(site.connect("_standby"))
+
+
+async def test_a_child_process_inherits_the_usage_of_teams_instead_of_recomputing_it(monkeypatch):
+    inherited = []
+
+    def record_teams(state, *arguments):
+        inherited.extend(state.team_usage.used)
+        return compute_response(state, *arguments)
+
+    monkeypatch.setattr("mcs.query.scoped.server.compute_response", record_teams)
+    async with run_server() as site:
+        await site.connect().why(PodOrWorkload(namespace="default", name="second"))
+
+    assert ("c1", "default") in inherited
 
 
 async def test_a_query_with_at_sees_the_past_state_and_rejects_invalid_times():
