@@ -25,9 +25,12 @@ from mcs.ui.server import LookupHandler, serve_web_ui
 from mcs.ui.simulations import SimulationHandlers
 from mcs.ui.tables import TableHandlers
 from mcs.ui.typed_times import resolve_typed_time
-from mcs.ui.updates import LogReadStatus, UpdatePacer, WebUiUpdateBroadcaster
+from mcs.ui.updates import LogReadStatus, WebUiUpdateBroadcaster
 from mcs.ui.usage import UsageHandlers
 
+# While a browser is connected, the backend repeatedly rebuilds the web UI's view of the current
+# state. That work uses at most this fraction of one CPU core.
+_MAX_CPU_SHARE = 0.5
 # The interval between checks of the connection to NATS.
 _POLL_S = 1.0
 # Agents and schedulers send regular heartbeats. If no message arrives for this long, the web UI
@@ -160,14 +163,15 @@ class _Backend:
 
     async def _publish_views(self, cache: LogCache) -> None:
         """Send browsers an updated view of the federation whenever the current state changes."""
-        pacer = UpdatePacer()
         await cache.changed.wait()
         while True:
             changed, began_s = cache.changed, time.monotonic()
             status = self._get_log_status(cache)
             self._view = await self._views.build_view(cache.state)
             self.updates.publish(status, self._view)
-            await asyncio.sleep(pacer.compute_pause_s(time.monotonic() - began_s))
+            # Building the view of a large federation takes a lot of CPU time. To limit the CPU
+            # usage, sleep in proportion to the time that this update took.
+            await asyncio.sleep((time.monotonic() - began_s) / _MAX_CPU_SHARE)
             await self.updates.watched.wait()
             while not changed.is_set() and self._get_log_status(cache) == status:
                 with contextlib.suppress(TimeoutError):

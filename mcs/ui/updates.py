@@ -7,33 +7,11 @@ versions, so nothing is queued for it.
 from __future__ import annotations
 
 import asyncio
-from collections import deque
 from collections.abc import AsyncGenerator, Iterator
-from typing import Final
 
 import msgspec
 
 from mcs.query.status.web_view import WebUiFederationView
-
-# With this factor, building views uses about a third of one CPU core.
-_PAUSE_PER_BUILD_SECOND: Final = 2
-_REMEMBERED_BUILDS: Final = 8
-
-
-class UpdatePacer:
-    """A limiter of the CPU time that live updates use in a large federation."""
-
-    def __init__(self) -> None:
-        self._durations_s = deque([0.0], maxlen=_REMEMBERED_BUILDS)
-
-    def compute_pause_s(self, build_s: float) -> float:
-        """Record the time that building a view took, and return the pause before the next view.
-
-        A single view is slow after the start, or when a cluster has joined, because it fills
-        caches. The pause therefore grows only if all recent views were slow.
-        """
-        self._durations_s.append(build_s)
-        return _PAUSE_PER_BUILD_SECOND * min(self._durations_s)
 
 
 class LogReadStatus(msgspec.Struct, frozen=True, kw_only=True):

@@ -9,7 +9,6 @@ from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.query.status.web_view import build_web_view
 from mcs.ui import current_view
 from mcs.ui.current_view import CurrentViewBuilder
-from mcs.ui.updates import UpdatePacer
 from tests.log_builder import World, node, proxy
 
 
@@ -56,18 +55,3 @@ async def test_the_server_keeps_the_usage_of_teams_so_that_no_child_process_reco
     await CurrentViewBuilder(ProcessFork(), asyncio.Event()).build_view(state)
 
     assert ("c1", "default") in state.team_usage.used
-
-
-def test_a_few_slow_updates_do_not_delay_the_next_update():
-    pacer = UpdatePacer()
-    usual_s = max(pacer.compute_pause_s(0.1) for _ in range(20))
-
-    assert [pacer.compute_pause_s(5) for _ in range(3)] == [usual_s] * 3
-
-
-def test_updates_are_throttled_for_as_long_as_they_are_slow():
-    pacer = UpdatePacer()
-    usual_s = max(pacer.compute_pause_s(0.1) for _ in range(20))
-
-    assert sum(pacer.compute_pause_s(5) for _ in range(20)) >= 20 * 5
-    assert pacer.compute_pause_s(0.1) == usual_s
