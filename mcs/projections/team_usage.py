@@ -12,7 +12,7 @@ from typing import Final
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
 from mcs.projections.membership import Membership
-from mcs.quantities import PODS, Resources
+from mcs.quantities import PODS, Resources, sum_amounts
 
 Team = tuple[str, str]
 """A source and a namespace. The namespace is "" for the source as a whole."""
@@ -35,7 +35,8 @@ class TeamUsage:
         self.capacity: Resources = {}
         self.used: dict[Team, Resources] = {}
         self._targets: set[str] = set()
-        self._nodes: dict[tuple[str, str], Resources] = {}
+        # The resources that `capacity` includes, by target and node.
+        self._nodes: dict[str, dict[str, Resources]] = {}
         self._pods: dict[str, tuple[Team, Resources]] = {}
         self._seen_nodes = self._seen_pods = -1
 
@@ -48,15 +49,18 @@ class TeamUsage:
         }
         nodes = inventory.node_changes.list_since(self._seen_nodes)
         ids = inventory.placed_changes.list_since(self._seen_pods)
-        if nodes is None or targets != self._targets:
-            current = ((each, name) for each in targets for name in inventory.nodes.get(each, ()))
-            nodes = [*self._nodes, *current]
-        if ids is None or targets != self._targets:
+        changed_targets = targets ^ self._targets
+        reread = targets | self._targets if nodes is None else changed_targets
+        if ids is None:
             ids = [*self._pods, *inventory.placed]
+        elif changed_targets:
+            ids += [id for id, each in inventory.placed.items() if each.cluster in changed_targets]
         self._targets = targets
         self._seen_nodes = inventory.node_changes.count
         self._seen_pods = inventory.placed_changes.count
-        self._update_nodes(inventory, set(nodes))
+        for cluster in reread:
+            self._reread_cluster(inventory, cluster)
+        self._update_nodes(inventory, nodes or ())
         self._update_pods(inventory, ledger, set(ids))
 
     def compute_share(self, used: Resources) -> int:
@@ -67,13 +71,25 @@ class TeamUsage:
                 share = fraction
         return share
 
+    def _reread_cluster(self, inventory: Inventory, cluster: str) -> None:
+        before, now = self._nodes.pop(cluster, {}), {}
+        if cluster in self._targets:
+            nodes = inventory.nodes.get(cluster, {})
+            now = self._nodes[cluster] = {name: node.allocatable for name, node in nodes.items()}
+        if before != now:
+            add_amounts(self.capacity, sum_amounts(before.values()), -1)
+            add_amounts(self.capacity, sum_amounts(now.values()))
+
     def _update_nodes(self, inventory: Inventory, keys: Iterable[tuple[str, str]]) -> None:
         for cluster, name in keys:
-            add_amounts(self.capacity, self._nodes.pop((cluster, name), {}), -1)
-            node = inventory.nodes.get(cluster, {}).get(name)
-            if node is not None and cluster in self._targets:
-                self._nodes[cluster, name] = node.allocatable
-                add_amounts(self.capacity, node.allocatable)
+            if (counted := self._nodes.get(cluster)) is None:
+                continue
+            before, now = counted.pop(name, {}), {}
+            if (node := inventory.nodes.get(cluster, {}).get(name)) is not None:
+                now = counted[name] = node.allocatable
+            if before != now:
+                add_amounts(self.capacity, before, -1)
+                add_amounts(self.capacity, now)
 
     def _update_pods(self, inventory: Inventory, ledger: Ledger, ids: Iterable[str]) -> None:
         for id in ids:
