@@ -66,7 +66,8 @@ async def read_next_resync(log: JetStream, after: int, timeout_s: float = 600.0)
                     continue
                 frames, size = frames + 1, size + len(stored.data)
                 events += len(frame.events)
-                if isinstance(frame.events[-1], ResyncCompleted):
+                # Later changes of the cluster can share the last frame of the resync.
+                if any(isinstance(event, ResyncCompleted) for event in frame.events):
                     await reader.close()
                     return ResyncStats(stored.time_ns / 1e9, frames, events, size)
 
