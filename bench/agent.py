@@ -66,7 +66,7 @@ async def read_next_resync(log: JetStream, after: int, timeout_s: float = 600.0)
                     continue
                 frames, size = frames + 1, size + len(stored.data)
                 events += len(frame.events)
-                # Later changes of the cluster can share the last frame of the resync.
+                # Other events can follow `ResyncCompleted` in the same frame.
                 if any(isinstance(event, ResyncCompleted) for event in frame.events):
                     await reader.close()
                     return ResyncStats(stored.time_ns / 1e9, frames, events, size)

@@ -35,7 +35,7 @@ class TeamUsage:
         self.capacity: Resources = {}
         self.used: dict[Team, Resources] = {}
         self._targets: set[str] = set()
-        # The resources that `capacity` includes, by target and node.
+        # Each node's allocatable resources, by cluster and node name. Their sum is `capacity`.
         self._nodes: dict[str, dict[str, Resources]] = {}
         self._pods: dict[str, tuple[Team, Resources]] = {}
         self._seen_nodes = self._seen_pods = -1

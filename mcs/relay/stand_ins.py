@@ -120,8 +120,8 @@ class StandInListener:
 
     async def _instruct(self, connection: DuplexConnection, uid: str, *, is_ready: bool) -> None:
         """Send a stand-in its ports and the reachability of its pod, for as long as it exists."""
-        # A stand-in that comes from another replica stays ready until a check fails. The first
-        # check can be slow, because a node drain often restarts that replica and NATS together.
+        # A ready stand-in that reconnects stays ready until a reachability check fails. The first
+        # check can be slow, because a node drain often restarts a relay and NATS together.
         problem = "" if is_ready else None
         while (stand_in := self._stand_ins.get(uid)) and (route := stand_in.route):
             pod = CheckedPod(self._build_check(stand_in.proxy, route), problem)
@@ -145,7 +145,7 @@ class StandInListener:
         is_due = False
         while (stand_in := self._stand_ins.get(uid)) and stand_in.route == route:
             pod.check = self._build_check(stand_in.proxy, route)
-            # Wait for the first result, so that a new stand-in does not log a false problem.
+            # Wait for the first check. Otherwise, a new stand-in would log its pod as unreachable.
             if pod.problem is not None or is_due:
                 proxy = self._context.pods.get(stand_in.proxy)
                 is_needed = proxy is not None and proxy.addresses[:1] == stand_in.addresses[:1]

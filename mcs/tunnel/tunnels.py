@@ -172,12 +172,13 @@ class Tunnels:
             try:
                 session = await self._find_session(cluster, retry=retry)
             except NoAnswer:
-                if retry:
-                    # A process without sessions sends no heartbeats that would reveal an outage.
-                    await self._publisher.probe(self._build_subject(cluster, self._cluster, "none"))
+                if not retry:
+                    raise
+                # A process without sessions sends no heartbeats that would reveal an outage.
+                await self._publisher.probe(self._build_subject(cluster, self._cluster, "none"))
                 attempts_started_s = self._clock.monotonic()
                 has_time = attempts_started_s - started_s < OPEN_TIMEOUT_S
-                if retry and self._publisher.may_be_restarting and has_time:
+                if self._publisher.may_be_restarting and has_time:
                     continue
                 raise
             if tenant and session.connection_count:

@@ -1,4 +1,4 @@
-"""The benchmarks still match the code that they measure."""
+"""Smoke tests for the benchmark scripts."""
 
 import importlib
 import os

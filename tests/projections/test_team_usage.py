@@ -1,4 +1,4 @@
-"""The index of team usage follows the state, and reads only what has changed."""
+"""`TeamUsage` keeps correct totals when nodes and clusters change, without a full recount."""
 
 import random
 
@@ -24,7 +24,7 @@ def toggle_lost(world, cluster):
         pytest.param(lambda world: toggle_lost(world, "small"), id="a cluster is lost"),
     ],
 )
-def test_a_change_of_one_cluster_does_not_read_the_nodes_and_pods_of_others(change):
+def test_a_change_of_one_cluster_does_not_recount_the_nodes_and_pods_of_others(change):
     def measure(size):
         world = World()
         nodes = [node(f"n{number}") for number in range(size)]

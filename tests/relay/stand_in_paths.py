@@ -65,11 +65,9 @@ class RelayCluster:
         self.network = RecordingNetwork()
         self._peers, self._settings = peers, RelaySettings(cluster=name, roles=(role,))
         self._tasks = []
-        self.bus = None
 
     def start_relay(self, **limits):
-        name, clock = self._settings.cluster, self._peers.clock
-        bus = self.bus = self._peers.broker.connect()
+        name, clock, bus = self._settings.cluster, self._peers.clock, self._peers.broker.connect()
         id = f"{name}-{clock.monotonic()}"
         tunnels = Tunnels(
             name,
@@ -80,6 +78,7 @@ class RelayCluster:
             draw_id=lambda: id,
             limits=TunnelLimits(**limits),
         )
+        self._peers.buses[tunnels] = bus
         context = RelayContext(
             self._settings,
             cluster=self.api,

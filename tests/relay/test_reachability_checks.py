@@ -8,6 +8,7 @@ import pytest
 from mcs.kubernetes.kinds import PODS
 from mcs.ports import Patch
 from tests.relay.stand_in_paths import NAMESPACE, read_instruction, run_path
+from tests.tunnel.peers import restart_nats
 
 pytestmark = pytest.mark.virtual_time
 
@@ -19,12 +20,6 @@ async def mark_stand_in_ready(path):
     await asyncio.sleep(0.1)
 
 
-def interrupt_nats(path, outage_s):
-    for cluster in path.source, path.target:
-        cluster.bus.cut()
-        asyncio.get_running_loop().call_later(outage_s, cluster.bus.mend)
-
-
 async def collect_problems(connection, duration_s):
     await asyncio.sleep(duration_s)
     return {json.loads(line)["problem"] for line in (await connection.read()).splitlines()}
@@ -34,7 +29,7 @@ async def test_a_stand_in_stays_ready_if_it_switches_replicas_while_nats_restart
     async with run_path() as path:
         await mark_stand_in_ready(path)
         await path.request()
-        interrupt_nats(path, 15)
+        restart_nats(path.peers, 15)
 
         assert await collect_problems(await path.greet(), 30) == {""}
 
@@ -42,7 +37,7 @@ async def test_a_stand_in_stays_ready_if_it_switches_replicas_while_nats_restart
 async def test_a_stand_in_stays_ready_if_it_switches_to_a_replica_without_any_traffic():
     async with run_path() as path:
         await mark_stand_in_ready(path)
-        interrupt_nats(path, 15)
+        restart_nats(path.peers, 15)
 
         assert await collect_problems(await path.greet(), 30) == {""}
 
@@ -58,7 +53,7 @@ async def test_a_stand_in_stays_ready_if_it_switches_replicas_at_the_connection_
 
 async def test_a_new_stand_in_does_not_become_ready_during_an_outage():
     async with run_path() as path:
-        interrupt_nats(path, 60)
+        restart_nats(path.peers, 60)
 
         assert "" not in await collect_problems(await path.greet(), 30)
 
@@ -66,7 +61,7 @@ async def test_a_new_stand_in_does_not_become_ready_during_an_outage():
 async def test_a_stand_in_that_switched_replicas_becomes_unready_in_a_long_outage():
     async with run_path() as path:
         await mark_stand_in_ready(path)
-        interrupt_nats(path, 60)
+        restart_nats(path.peers, 60)
 
         assert "c2 does not respond" in (await read_instruction(await path.greet(), 25))["problem"]
 
@@ -79,7 +74,7 @@ async def test_a_stand_in_is_ready_soon_after_a_long_outage(component, outage_s)
         await read_instruction(connection)
 
         if component == "NATS":
-            interrupt_nats(path, outage_s)
+            restart_nats(path.peers, outage_s)
         else:
             await path.target.stop_relay()
             asyncio.get_running_loop().call_later(outage_s, path.target.start_relay)

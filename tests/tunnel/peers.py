@@ -106,3 +106,10 @@ async def transfer(writer, reader, size, *, finish=True, seed=0):
             raise result
     assert received.digest() == sent.digest()
     return loop.time() - started_s
+
+
+def restart_nats(peers, outage_s=12):
+    """Disconnect all peers from NATS now, and reconnect them after `outage_s` seconds."""
+    for bus in peers.buses.values():
+        bus.cut()
+        asyncio.get_running_loop().call_later(outage_s, bus.mend)

@@ -4,17 +4,11 @@ import asyncio
 
 import pytest
 
-from tests.tunnel.peers import Peers, accept_connections
+from tests.tunnel.peers import Peers, accept_connections, restart_nats
 
 pytestmark = pytest.mark.virtual_time
 
 TENANT = "namespace ml"
-
-
-def restart_nats(peers, outage_s=12):
-    for bus in peers.buses.values():
-        bus.cut()
-        asyncio.get_running_loop().call_later(outage_s, bus.mend)
 
 
 async def test_a_replica_without_a_session_also_waits_for_nats():

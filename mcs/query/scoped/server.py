@@ -135,7 +135,7 @@ class QueryServer:
                 cache = self._cached.cache
                 state = await cache.at(moment.ends) if query.at else cache.state
                 if isinstance(query, WhyQuery) and not query.at:
-                    # Refresh this cache in the server, or each child would read all nodes and pods.
+                    # Cache the teams' usage before forking, so that no child process recomputes it.
                     read_team_usage(state)
                 # The cache modifies `state` in place whenever other tasks run. Do not await
                 # anything before the fork, or the child could get the state of a different time.
