@@ -20,6 +20,7 @@ from mcs.events.decisions import (
     PodPlaced,
     Verdict,
 )
+from mcs.projections.inventory import Inventory
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
@@ -69,11 +70,7 @@ def find_facts_behind_verdict(
             node = fitting_node
         case Insufficient(resource=resource):
             node = find_node_with_most_free_capacity(state, evaluator, proxy, cluster, resource)
-    used = [
-        ("charge", key)
-        for key, charge in state.inventory.allocations.items()
-        if (charge.cluster, charge.node) == (cluster, node) and not charge.booking
-    ]
+    used = [("charge", key) for key in _list_bound_pods(state.inventory, cluster, node)]
     return FactsBehindVerdict((("node", cluster, node), *used), _list_bookings(state, cluster))
 
 
@@ -112,12 +109,29 @@ def get_free_capacity_by_node(
     }
 
 
+def _list_bound_pods(inventory: Inventory, cluster: str, node: str) -> list[str]:
+    """Return the keys that the pods on a node have in `Inventory.allocations`."""
+    usage = inventory.usage.get(cluster)
+    if usage is None or node not in usage.rows:
+        return []
+    on_node = {uid for _, uid, _ in inventory.pods.list_on_node(usage.get_node_number(node))}
+    # Unlike `list_on_node`, `rows` has the pods in the order in which they were observed.
+    others = [f"{cluster}/{uid}" for uid in inventory.pods.rows.get(cluster, ()) if uid in on_node]
+    delegates = [
+        id
+        for id, charge in inventory.placed.items()
+        if charge.cluster == cluster and charge.node == node and not charge.booking
+    ]
+    return others + delegates
+
+
 def _list_bookings(state: State, cluster: str) -> tuple[Booking, ...]:
     """Return all bookings in a cluster, in the order of their decisions."""
     bookings = []
-    for id, charge in state.inventory.allocations.items():
-        placement = state.ledger.placements.get(id)
-        if charge.booking and charge.cluster == cluster and placement is not None:
+    for id, charge in state.inventory.placed.items():
+        if not charge.booking or charge.cluster != cluster:
+            continue
+        if (placement := state.ledger.placements.get(id)) is not None:
             booking = Booking(
                 placement=id,
                 namespace=placement.namespace,

@@ -14,7 +14,8 @@ from mcs.events.observations import (
 )
 from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
 from mcs.text.styled_text import to_plain_text
-from tests.log_builder import World, node, pod, proxy
+from tests.log_builder import World, delegate, node, pod, proxy
+from tests.support.call_counts import count_calls
 
 
 def world_of_two(*proxies, **fields):
@@ -145,3 +146,40 @@ def test_reservations_count_until_their_delegates_are_observed_as_bound():
         ("u1.1", "pod-u1", "n1", 2),
         ("u2.1", "pod-u2", "n1", 0),
     ]
+
+
+def start_elected_pod(world, uid, cluster, node_name):
+    world.proxies("c1", proxy(uid, cpu=1, pinned_to=cluster))
+    world.cycle()
+    world.delegates(cluster, "c1", delegate(f"{uid}.1", node=node_name, requests={"cpu": 1}))
+
+
+def start_other_pod(world, uid, cluster, node_name):
+    world.capacity(cluster, pod(uid, node_name, 1))
+
+
+def test_a_capacity_verdict_ignores_a_node_of_the_same_name_in_another_cluster():
+    world = World()
+    for cluster in "c1", "c2":
+        world.join(cluster, node("n1"), pod("b", "n1", 1), pod("a", "n1", 1))
+        start_elected_pod(world, f"in-{cluster}", cluster, "n1")
+    world.proxies("c1", proxy("u1"))
+
+    _, *charges = verdict(world, "c2").basis.facts
+
+    assert charges == [("charge", "c2/b"), ("charge", "c2/a"), ("charge", "in-c2.1")]
+
+
+@pytest.mark.parametrize("start_pod", [start_other_pod, start_elected_pod])
+def test_the_pods_on_other_nodes_add_almost_no_work(start_pod):
+    def count_calls_with(pod_count):
+        world = World()
+        for cluster in "c1", "c2", "c3":
+            world.join(cluster, node("best", cpu=2000), node("busy", cpu=1000))
+        for number in range(pod_count):
+            start_pod(world, f"p{number}", "c1", "busy")
+        world.proxies("c1", proxy("u1", cpu=3000))
+        assert verdict(world, "c1").basis.facts == (("node", "c1", "best"),)
+        return count_calls(lambda: verdict(world, "c1"))
+
+    assert count_calls_with(101) - count_calls_with(1) < 100
