@@ -34,7 +34,8 @@ from mcs.projections.state import State
 DEFAULT_DRAWS: Final = 19
 """Number of samples. With 19, the median and the 90 % quantile are the 10th and 18th sample."""
 MAX_PLACEMENTS_FOR_QUICK_FORECAST: Final = 2000
-"""Number of placements above which a forecast takes seconds, and is only made on request."""
+MAX_NODES_FOR_QUICK_FORECAST: Final = 10_000
+MAX_UNMANAGED_PODS_FOR_QUICK_FORECAST: Final = 100_000
 QUEUE_HEAD: Final = 20
 """Number of pods at the head of the queue that are always forecast together."""
 
@@ -43,6 +44,8 @@ _TRIAL_LEVELS: Final = (0.5, 0.25)
 """The levels (see `CorrelatedFractions`) of the futures that are simulated before the samples."""
 _WORK_BUDGET: Final = 25_000
 """The total `FutureSimulation.work` for which a forecast aims, which takes about three seconds."""
+_NODES_COPIED_PER_WORK: Final = 20
+_UNMANAGED_PODS_COPIED_PER_WORK: Final = 40
 _FEWER_DRAWS: Final = (9, 5)
 """The numbers of samples to use instead if futures are expensive, as they are for a long queue."""
 _LONG_QUEUE: Final = 1000
@@ -50,16 +53,18 @@ _MAX_STARTUP_S: Final = 30
 """A past pod that started within this time does not count as having waited for capacity."""
 
 
-def forecast_if_federation_is_small(state: State, uids: Collection[str]) -> dict[str, Forecast]:
-    """Forecast when these pods start, or return nothing if the federation is too large for that.
-
-    With many placements, a forecast would take seconds.
-    """
+def is_forecast_quick(state: State) -> bool:
+    """Return whether the state is small enough to be copied for every future in a few seconds."""
     return (
-        forecast(state, uids)
-        if len(state.ledger.placements) <= MAX_PLACEMENTS_FOR_QUICK_FORECAST
-        else {}
+        len(state.ledger.placements) <= MAX_PLACEMENTS_FOR_QUICK_FORECAST
+        and _count_nodes(state) <= MAX_NODES_FOR_QUICK_FORECAST
+        and len(state.inventory.pods) <= MAX_UNMANAGED_PODS_FOR_QUICK_FORECAST
     )
+
+
+def forecast_if_federation_is_small(state: State, uids: Collection[str]) -> dict[str, Forecast]:
+    """Forecast when these pods start, or return nothing if the federation is too large for that."""
+    return forecast(state, uids) if is_forecast_quick(state) else {}
 
 
 def forecast(
@@ -180,8 +185,10 @@ def _simulate_waits(
             work = max(work, trial.work_until_placed)
     if not placed:
         return {}
-    # Each future also has to copy the waiting and the running pods.
+    # Each future also has to copy the pods and the nodes.
     work += state.backlog.queue.count // 2 + len(copier.running)
+    work += len(state.inventory.pods) // _UNMANAGED_PODS_COPIED_PER_WORK
+    work += _count_nodes(state) // _NODES_COPIED_PER_WORK
     for fewer_draws in _FEWER_DRAWS:
         if draws * work > _WORK_BUDGET:
             draws = min(draws, fewer_draws)
@@ -190,6 +197,10 @@ def _simulate_waits(
     levels = np.linspace(highest, 1 - highest, draws).tolist()
     results = [simulate(placed, level).placed_at for level in levels]
     return {uid: [placed_at.get(uid, math.inf) for placed_at in results] for uid in placed}
+
+
+def _count_nodes(state: State) -> int:
+    return sum(map(len, state.inventory.nodes.values()))
 
 
 def _summarize_samples(waits_s: Sequence[float]) -> Forecast | None:

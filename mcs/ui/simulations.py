@@ -25,7 +25,7 @@ from mcs.events.forecasts import Forecast
 from mcs.lifecycle.reason_text import NO_FORECAST, format_forecast
 from mcs.log.points_in_time import parse_point_in_time
 from mcs.planning.ask.report import convert_dry_run_to_json
-from mcs.planning.forecast import MAX_PLACEMENTS_FOR_QUICK_FORECAST, forecast_if_federation_is_small
+from mcs.planning.forecast import forecast_if_federation_is_small, is_forecast_quick
 from mcs.planning.workloads.manifest_reader import ManifestReader
 from mcs.ports import ChildProcessRunner
 from mcs.projections.state import State
@@ -95,11 +95,8 @@ class SimulationHandlers:
             uids.append(uid)
         forecasts: Mapping[str, Forecast] = {}
         unknown = NO_FORECAST
-        if len(state.ledger.placements) > MAX_PLACEMENTS_FOR_QUICK_FORECAST:
-            unknown = (
-                "use `mcs why` for a forecast, because "
-                f"more than {MAX_PLACEMENTS_FOR_QUICK_FORECAST:,} pods are running"
-            )
+        if not is_forecast_quick(state):
+            unknown = "use `mcs why` for a forecast, because there are too many pods or nodes"
         elif uids:
             forecasts, computed_ms = await self._forecasts.get(state, uids, uid)
         pods = {each: format_forecast(forecasts.get(each, Forecast())) for each in uids}

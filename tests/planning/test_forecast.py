@@ -17,12 +17,14 @@ from mcs.planning.engine import fold_simulated_observations
 from mcs.planning.estimate.autoscaler import AutoscalerSettings
 from mcs.planning.estimate.synthetic import WorkloadSize, generate_workload
 from mcs.planning.estimate.workload_simulation import WorkloadSimulation, simulate_workload
-from mcs.planning.forecast import QUEUE_HEAD, forecast
+from mcs.planning.forecast import QUEUE_HEAD, forecast, forecast_if_federation_is_small
 from mcs.planning.futures.durations import MIN_PAST_RUNS
+from mcs.planning.futures.state_copy import StateCopier
 from mcs.planning.workload import WorkloadPod
 from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.query.status.model import MAX_WAITING
 from mcs.scheduler.forecaster import MAX_FORECAST_PODS
+from tests import log_builder
 from tests.planning.sample_workloads import cluster, gang, node, pod, workload
 from tests.support.observed_objects import rule
 
@@ -276,3 +278,49 @@ def test_a_forecast_does_not_depend_on_which_other_pods_are_requested():
     for uid in uids[0], uids[-1]:
         assert forecast(state, [uid], draws=3) == {uid: together[uid]}
     assert QUEUE_HEAD == MAX_FORECAST_PODS == MAX_WAITING
+
+
+def add_small_nodes(state, count):
+    nodes = (log_builder.node(f"small-{number}", cpu=1) for number in range(count))
+    fold_simulated_observations(state, "c1", subjects.CAPACITY, *nodes)
+
+
+def add_unrelated_pods(state, count):
+    add_small_nodes(state, 1)
+    pods = log_builder.pods(*((f"other-{number}", "small-0", 1) for number in range(count)))
+    fold_simulated_observations(state, "c1", subjects.CAPACITY, pods)
+
+
+@pytest.mark.parametrize(
+    ("grow", "count"), [(add_small_nodes, 10_001), (add_unrelated_pods, 100_001)]
+)
+def test_a_federation_can_be_too_large_although_it_has_few_elected_pods(grow, count):
+    state = simulate_until_now(*repeat(train_pair), whole_node_pod())
+    assert forecast_if_federation_is_small(state, ["asked"])
+
+    grow(state, count)
+
+    assert forecast_if_federation_is_small(state, ["asked"]) == {}
+
+
+@pytest.mark.parametrize("grow", [add_small_nodes, add_unrelated_pods])
+def test_a_state_that_is_expensive_to_copy_gets_fewer_simulations(grow, monkeypatch):
+    create_copy, copies = StateCopier.create_copy, []
+
+    def record_copy(copier):
+        copies.append(create_copy(copier))
+        return copies[-1]
+
+    def count_simulations():
+        copies.clear()
+        assert forecast(state, ["asked"])["asked"] == Forecast(likely_s=500, within_s=500)
+        return len(copies)
+
+    monkeypatch.setattr(StateCopier, "create_copy", record_copy)
+    monkeypatch.setattr("mcs.planning.forecast._WORK_BUDGET", 500)
+    state = simulate_until_now(*repeat(train_pair), whole_node_pod())
+    usual_count = count_simulations()
+
+    grow(state, 2000)
+
+    assert count_simulations() < usual_count

@@ -106,6 +106,13 @@ async def test_only_waiting_pods_have_forecasts(monkeypatch):
         )
 
 
+async def test_a_large_federation_gets_advice_instead_of_a_forecast(monkeypatch):
+    monkeypatch.setattr("mcs.planning.forecast.MAX_NODES_FOR_QUICK_FORECAST", 0)
+    found = json.loads(await create_simulations(waiting()).forecast_start_times({"uid": "job-7"}))
+    assert found["pods"] == {"job-7": ""}
+    assert found["unknown"].startswith("use `mcs why` for a forecast")
+
+
 async def test_concurrent_forecast_requests_share_one_computation(monkeypatch):
     made = []
 

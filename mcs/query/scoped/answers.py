@@ -101,7 +101,9 @@ def build_response(compute: Callable[[], object], query: ScopedQuery) -> QueryRe
         body = zlib.compress(encoded)
     except MemoryError:
         return build_error_response(
-            BadSettings, "the query needs more memory than the query server allows: ask for less"
+            BadSettings,
+            "the query needs more memory than the query server allows: ask for less, or run the "
+            "command with NATS credentials",
         )
     except Exception as error:  # noqa: BLE001 (reported to the user and logged)
         return describe_failure(error)

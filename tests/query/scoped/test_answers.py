@@ -194,6 +194,16 @@ async def test_the_message_of_an_unexpected_error_goes_only_to_the_servers_log(
     assert MARKER in caplog.text
 
 
+async def test_a_query_above_the_memory_limit_names_another_way_to_ask(world, monkeypatch):
+    def run_out_of_memory(*_arguments, **_options):
+        raise MemoryError
+
+    monkeypatch.setattr(answers, "answer_in_namespace", run_out_of_memory)
+
+    with pytest.raises(BadSettings, match="with NATS credentials"):
+        await RecordingClient(world).why(pod_named("any"))
+
+
 async def test_an_answer_above_the_size_limit_is_refused(world, monkeypatch):
     monkeypatch.setattr(answers, "MAX_BODY_BYTES", 100)
     client = RecordingClient(world)
