@@ -8,6 +8,7 @@ every task is waiting and no timer is pending.
 from __future__ import annotations
 
 import asyncio
+import math
 import selectors
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any, Final, TypeVar
@@ -55,6 +56,8 @@ class _Selector(selectors.BaseSelector):
 class VirtualLoop(asyncio.SelectorEventLoop):
     """An asyncio event loop whose time starts at 0 and jumps ahead instead of sleeping."""
 
+    _clock_resolution: float
+
     def __init__(self) -> None:
         self._now_s = 0.0
         selector = _Selector()
@@ -67,6 +70,9 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
     def _advance(self, seconds: float) -> None:
         self._now_s += seconds
+        # asyncio fires the timers that are due before `time() + _clock_resolution`. After 194 days,
+        # the default resolution of a nanosecond is lost in rounding, and no timer would fire again.
+        self._clock_resolution = max(self._clock_resolution, math.ulp(self._now_s))
 
 
 class VirtualClock:

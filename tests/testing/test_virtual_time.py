@@ -34,6 +34,16 @@ def test_asyncio_timeouts_use_simulated_time():
     assert run_virtually(main()) == pytest.approx(300)
 
 
+@pytest.mark.parametrize("days", [194, 195, 3650])
+def test_timers_still_fire_when_the_time_is_too_large_to_resolve_nanoseconds(days):
+    async def main():
+        await asyncio.sleep(days * 86_400)
+        await asyncio.sleep(0.5)
+        return asyncio.get_running_loop().time()
+
+    assert run_virtually(main()) == days * 86_400 + 0.5
+
+
 def test_a_deadlock_is_reported():
     async def main():
         await asyncio.Event().wait()
