@@ -54,10 +54,10 @@ _MAX_STARTUP_S: Final = 30
 
 
 def is_forecast_quick(state: State) -> bool:
-    """Return whether the state is small enough to be copied for every future in a few seconds."""
+    """Return whether the federation is small enough for a forecast to take only a few seconds."""
     return (
         len(state.ledger.placements) <= MAX_PLACEMENTS_FOR_QUICK_FORECAST
-        and _count_nodes(state) <= MAX_NODES_FOR_QUICK_FORECAST
+        and state.inventory.node_count <= MAX_NODES_FOR_QUICK_FORECAST
         and len(state.inventory.pods) <= MAX_UNMANAGED_PODS_FOR_QUICK_FORECAST
     )
 
@@ -185,10 +185,10 @@ def _simulate_waits(
             work = max(work, trial.work_until_placed)
     if not placed:
         return {}
-    # Each future also has to copy the pods and the nodes.
+    # Each simulation starts by copying all pods and nodes, so add the cost of that copy.
     work += state.backlog.queue.count // 2 + len(copier.running)
     work += len(state.inventory.pods) // _UNMANAGED_PODS_COPIED_PER_WORK
-    work += _count_nodes(state) // _NODES_COPIED_PER_WORK
+    work += state.inventory.node_count // _NODES_COPIED_PER_WORK
     for fewer_draws in _FEWER_DRAWS:
         if draws * work > _WORK_BUDGET:
             draws = min(draws, fewer_draws)
@@ -197,10 +197,6 @@ def _simulate_waits(
     levels = np.linspace(highest, 1 - highest, draws).tolist()
     results = [simulate(placed, level).placed_at for level in levels]
     return {uid: [placed_at.get(uid, math.inf) for placed_at in results] for uid in placed}
-
-
-def _count_nodes(state: State) -> int:
-    return sum(map(len, state.inventory.nodes.values()))
 
 
 def _summarize_samples(waits_s: Sequence[float]) -> Forecast | None:

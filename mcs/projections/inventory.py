@@ -58,6 +58,11 @@ class Inventory:
         self._placed_digest: TableDigest[str] = TableDigest()
 
     @property
+    def node_count(self) -> int:
+        """The number of existing nodes in all clusters."""
+        return sum(map(len, self.nodes.values()))
+
+    @property
     def allocations(self) -> Mapping[str, NodeAllocation]:
         """The resources that each pod or booking uses on its node.
 

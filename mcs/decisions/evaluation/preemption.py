@@ -149,7 +149,7 @@ class PreemptionPlanner:
     def _node_count(self) -> int:
         # Count nodes instead of array rows. The work estimate determines where a cycle ends, so it
         # must be reproducible, and the number of rows depends on the history of the cache.
-        return sum(map(len, self._state.inventory.nodes.values()))
+        return self._state.inventory.node_count
 
     def _accept(self, option: PreemptionOption) -> None:
         self._victims.setdefault(option.choice, []).append(option.victims)

@@ -110,12 +110,15 @@ def get_free_capacity_by_node(
 
 
 def _list_bound_pods(inventory: Inventory, cluster: str, node: str) -> list[str]:
-    """Return the keys that the pods on a node have in `Inventory.allocations`."""
+    """Return an id for each pod on a node.
+
+    The id is the placement id, or `<cluster>/<pod uid>` for a pod that mcs does not manage.
+    """
     usage = inventory.usage.get(cluster)
     if usage is None or node not in usage.rows:
         return []
     on_node = {uid for _, uid, _ in inventory.pods.list_on_node(usage.get_node_number(node))}
-    # Unlike `list_on_node`, `rows` has the pods in the order in which they were observed.
+    # Iterate over `rows` to list the pods in the order in which the agent reported them.
     others = [f"{cluster}/{uid}" for uid in inventory.pods.rows.get(cluster, ()) if uid in on_node]
     delegates = [
         id

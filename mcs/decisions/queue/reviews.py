@@ -76,7 +76,7 @@ def get_review_phase(name: str) -> int:
 
 def estimate_review_cost(state: State) -> int:
     """Estimate the cost of reviewing one class. One unit is one verdict for a typical cluster."""
-    nodes = sum(map(len, state.inventory.nodes.values()))
+    nodes = state.inventory.node_count
     clusters = len(state.membership.members)
     # The verdicts of all clusters are computed together, so further clusters add little work.
     clusters = min(clusters, _CLUSTERS_PER_VERDICT + clusters // _CLUSTERS_PER_VERDICT)
