@@ -265,3 +265,8 @@ def test_claims_count_as_used_on_a_node_with_a_device_plugin(run, tmp_path, requ
     for line in "status", "get nodes":
         _, text, notes = run(*line.split(), "--log", log)
         assert row in list_lines(text + notes)
+    _, free, _, used, _ = row.split()
+    for kind in "nodes", "clusters":
+        item = json.loads(run("get", kind, "--log", log, "-o", "json")[1])["items"][0]
+        for name in GPU, GPU_CLASS:
+            assert (item["free"][name], item["used"][name]) == (int(free), int(used))

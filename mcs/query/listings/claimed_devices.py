@@ -1,7 +1,7 @@
 """The accelerators that pods claim through a DeviceClass, on nodes that give them a second name.
 
-A node with both a device plugin and a DRA driver offers each GPU under two resource names. Lists of
-models show only the name of the device plugin, so they have to add the claims of the DeviceClass.
+A node with both a device plugin and a DRA driver offers each GPU under two resource names. A GPU
+that a pod uses under one name must not be listed as free under the other name.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import numpy as np
 
+from mcs.accelerators import list_accelerators
 from mcs.kubernetes.objects.devices import select_device_requests
 from mcs.projections.accelerator_models import drop_device_aliases
 from mcs.projections.inventory import Inventory
@@ -22,28 +23,26 @@ class ClaimedDeviceCounter:
     """Counts the claimed devices that the usage of their extended resource does not include."""
 
     def __init__(self, nodes: Sequence[NodeState]) -> None:
-        self._node_count = len(nodes)
         self._nodes = {
             node.name: (position, node.allocatable, aliases)
             for position, node in enumerate(nodes)
             if (aliases := _find_aliases(node))
         }
 
-    def count(self, inventory: Inventory, cluster: str) -> Mapping[str, Column]:
-        """Return the number of such devices on each node, by extended resource."""
-        claimed: dict[str, Column] = {}
+    def add_to_usage(self, inventory: Inventory, cluster: str, used: Mapping[str, Column]) -> None:
+        """Change the nodes' usage in `used`, so that each name includes all devices in use."""
         # If a DeviceClass has an `extendedResourceName`, its claims already count under both
         # names. The totals of a node do not reveal that, so look at each pod.
         for node, requests in self._list_requests(inventory, cluster) if self._nodes else ():
             position, allocatable, aliases = self._nodes[node]
             for name, classes in aliases.items():
                 missing = max(requests.get(each, 0) for each in classes) - requests.get(name, 0)
-                if missing > 0:
-                    if name not in claimed:
-                        claimed[name] = np.zeros(self._node_count, np.int64)
-                    total = int(claimed[name][position]) + missing
-                    claimed[name][position] = min(total, allocatable[name])
-        return claimed
+                unused = allocatable[name] - int(used[name][position])
+                used[name][position] += max(0, min(missing, unused))
+        for position, _, aliases in self._nodes.values():
+            for name, classes in aliases.items():
+                for each in classes:
+                    used[each][position] = max(used[each][position], used[name][position])
 
     def _list_requests(self, inventory: Inventory, cluster: str) -> Iterator[tuple[str, Resources]]:
         for each in inventory.placed.values():
@@ -59,12 +58,13 @@ class ClaimedDeviceCounter:
 
 def _find_aliases(node: NodeState) -> dict[str, set[str]]:
     """Return the DeviceClasses that offer the same devices as each resource of a device plugin."""
-    classes = select_device_requests(node.allocatable)
+    shown = {name: node.allocatable[name] for name in list_accelerators(node.allocatable)}
+    classes = select_device_requests(shown)
     if not classes:
         return {}
     return {
         name: aliases
-        for name, amount in node.allocatable.items()
+        for name, amount in shown.items()
         if name not in classes and name not in node.dra_resources
         if (aliases := classes.keys() - drop_device_aliases({**classes, name: amount}))
     }

@@ -114,19 +114,16 @@ class ClusterNodes:
         index: Mapping[str, int] | None = None,
         models: NodeModels | None = None,
         reserved: Mapping[str, Resources] = MappingProxyType({}),
-        claimed: Mapping[str, Column] = MappingProxyType({}),
         is_lost: bool = False,
     ) -> None:
         """Store the per-node arrays, and compute each node's free capacity.
 
         `index` maps each node name to its position in the arrays. It is built if it is omitted.
-        `reserved` holds the reserved amounts, by node name. `claimed` holds the accelerators that
-        pods use under the name of a DeviceClass. Only the counts by model include them.
+        `reserved` holds the reserved amounts, by node name.
         """
         self.names = names
         self._allocatable = allocatable
         self._used = used
-        self._claimed = claimed
         self._ready = ready
         self._cordoned = cordoned
         self._models = models or NodeModels()
@@ -189,11 +186,6 @@ class ClusterNodes:
             columns[resource][rows].tolist()
             for columns in (self._allocatable, self._used, self._free, self._idle_reserved)
         )
-        if resource in self._claimed:
-            for position, count in enumerate(self._claimed[resource][rows].tolist()):
-                used[position] += count
-                free[position] = max(0, free[position] - count)
-                reserved[position] = min(reserved[position], free[position])
         # The requests exceed the allocatable amount if a device fails while a pod uses it.
         in_use = 0 if self._is_lost else sum(map(min, used, allocatable))
         return AcceleratorCapacity(
@@ -220,7 +212,6 @@ class ClusterNodes:
             index=self._index,
             models=self._models,
             reserved=reserved,
-            claimed=self._claimed,
             is_lost=is_lost,
         )
 
@@ -232,6 +223,10 @@ class ClusterNodes:
     def get_available_amount(self, node: str, resource: str) -> int:
         """Return the amount of a resource that is free and not reserved on a node."""
         return self.get_free_amount(node, resource) - self.get_idle_reserved(node).get(resource, 0)
+
+    def get_used_amount(self, node: str, resource: str) -> int:
+        """Return the amount of a listed resource that pods and bookings use on a node."""
+        return int(self._used[resource][self._index[node]])
 
     def get_free_amount(self, node: str, resource: str) -> int:
         """Return the free amount of a resource on a node, including the part that is reserved."""
@@ -408,6 +403,7 @@ class _NodeReader:
 
     def _build(self, inventory: Inventory, usage: NodeUsageTable) -> ClusterNodes:
         used = {name: usage.read_column(name)[self._rows] for name in self._allocatable}
+        self._claims.add_to_usage(inventory, usage.cluster, used)
         return ClusterNodes(
             self._names,
             allocatable=self._allocatable,
@@ -416,7 +412,6 @@ class _NodeReader:
             cordoned=self._cordoned,
             index=self._index,
             models=self._models,
-            claimed=self._claims.count(inventory, usage.cluster),
         )
 
 

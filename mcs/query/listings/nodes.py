@@ -138,7 +138,7 @@ def build_node_rows(state: State, nodes: Sequence[NodeState]) -> list[NodeRow]:
                 pool=node.pool,
                 labels=node.labels,
                 allocatable={name: node.allocatable.get(name, 0) for name in shown},
-                used={name: used.get(name, 0) for name in shown},
+                used={name: capacity.get_used_amount(node.name, name) for name in shown},
                 free={name: capacity.get_free_amount(node.name, name) for name in shown},
                 pods=own.get(PODS, 0),
                 other_pods=others.pop(PODS),
