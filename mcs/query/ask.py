@@ -10,7 +10,11 @@ import msgspec
 
 from mcs.errors import BadSettings
 from mcs.planning.ask.results import AskResult, DryRunAnswer, DryRunResult
-from mcs.planning.ask.source_cluster import SourceCluster, list_possible_sources
+from mcs.planning.ask.source_cluster import (
+    ASSUME_ELECTED_ADVICE,
+    SourceCluster,
+    list_possible_sources,
+)
 from mcs.planning.ask.stages import dry_run_stages
 from mcs.planning.workloads.discovery import ManifestContents, find_workloads
 from mcs.projections.serialization import deserialize_state, serialize_state
@@ -102,7 +106,7 @@ def simulate_pods(
                     f"the answer depends on the source cluster ({shown.template.name} "
                     f"{_OUTCOMES[shown.answer]} if created in {first}, but "
                     f"{_OUTCOMES[other.answer]} if created in {source}): choose one of "
-                    f"{', '.join(sources)} as the source cluster (--cluster)"
+                    f"{', '.join(sources)} as the source cluster (in the CLI, with --cluster)"
                 )
             if (shown.starts, shown.notes, shown.advice) != (
                 other.starts,
@@ -164,7 +168,7 @@ def _mark_election_as_unknown(result: DryRunResult) -> DryRunResult:
     """Add the caveat that the result depends on a namespace label which the event log lacks."""
     caveat = (
         f"the event log is too old to show whether a label elects namespace "
-        f"{result.template.namespace}. If a label does, use --assume-elected. Otherwise, add the "
-        "Namespace to the input"
+        f"{result.template.namespace}. If a label does, {ASSUME_ELECTED_ADVICE}. Otherwise, add "
+        "the Namespace to the input"
     )
     return msgspec.structs.replace(result, caveats=(*result.caveats, caveat), could_ever_run=True)

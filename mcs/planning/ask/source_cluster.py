@@ -42,6 +42,10 @@ from mcs.planning.workloads.templates import PodTemplate
 from mcs.projections.objects import NAMESPACE
 from mcs.projections.state import State
 
+ASSUME_ELECTED_ADVICE: Final = (
+    "treat all pods as if they had the elect annotation (in the CLI, with --assume-elected)"
+)
+
 _UNREPORTED_KINDS: Final = (CONFIG_MAP, SECRET, CLAIM)
 """The kinds of objects whose existence in a source is not always in the event log."""
 _MAX_LISTED_OBJECTS: Final = 3
@@ -257,7 +261,7 @@ class SourceCluster:
         place = "metadata.annotations" if kind == "Pod" else locate_pod_annotations(kind)
         reason = f"{place} lacks {Keys().elect_annotation}"
         if not self.is_known:
-            reason += ". If a label on the namespace elects its pods, use --assume-elected"
+            reason += f". If a label on the namespace elects its pods, {ASSUME_ELECTED_ADVICE}"
         return self._find_annotation_mistake(template) or reason
 
 
