@@ -55,8 +55,8 @@ def generate_fair_sharing_plan(seed: int, random: Random) -> Plan:
     if chance < _LATE_OPTION_RATE:
         workload.append(EnableFairSharing(at_s=at_s))
     elif chance < _LATE_OPTION_RATE + _UPGRADE_RATE:
-        # With an odd seed, fair sharing is already on before the upgrade.
-        schema = _LAST_SCHEMA_WITHOUT_FAIR_SHARING + (0, 1, 0, 2)[seed % 4]
+        # In three of four plans, fair sharing is already on before the upgrade.
+        schema = _LAST_SCHEMA_WITHOUT_FAIR_SHARING + (0, 1, 3, 2)[seed % 4]
         workload.append(Upgrade(at_s=at_s, for_s=4.0, agents=schema))
     # A restarted agent first waits for the Lease of its predecessor to expire.
     restarted_s = at_s + 30 if chance < _LATE_OPTION_RATE + _UPGRADE_RATE else 0

@@ -66,6 +66,9 @@ class SchemaFeatures(NamedTuple):
             the older single pods of their namespace honor that reservation.
         stable_owners_pass: The result of the owners' pass does not depend on which pods are parked,
             even for groups and for pods with topology rules.
+        placement_consent: A namespace can restrict its targets without opening its Services.
+        free_preferred_nodes: A preferred node affinity counts only for nodes with room for the pod.
+        lasting_timeouts: A reservation keeps its timeout if it moves but awaits the same pod.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -111,6 +114,9 @@ class SchemaFeatures(NamedTuple):
     overridden_reservations: Annotated[bool, 17]
     gangs_reserve_first: Annotated[bool, 17]
     stable_owners_pass: Annotated[bool, 18]
+    placement_consent: Annotated[bool, 19]
+    free_preferred_nodes: Annotated[bool, 19]
+    lasting_timeouts: Annotated[bool, 19]
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

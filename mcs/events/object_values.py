@@ -53,10 +53,12 @@ class Consent(EventPart, frozen=True, kw_only=True):
     Attributes:
         services: The targets to which the Services are open.
         identity: The targets to which the ServiceAccounts are lent.
+        pods: Further targets that may run the pods of a namespace, but get no such access.
     """
 
     services: tuple[str, ...] = ()
     identity: tuple[str, ...] = ()
+    pods: tuple[str, ...] = ()
 
 
 @lru_cache(maxsize=1024)

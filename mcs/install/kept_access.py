@@ -13,7 +13,7 @@ from mcs.deployment.values.trees import find_value
 from mcs.install.checks.check import format_kubectl_command
 from mcs.install.kept_fields import FIELD_MANAGER, list_field_managers
 from mcs.install.sites import InstallationSite
-from mcs.kubernetes.consent import includes_target, list_targets_of_services
+from mcs.kubernetes.consent import includes_target, list_targets_of_pods
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import NAMESPACES
 from mcs.names import ALL_SOURCES, EXEC_ROLE, NAMESPACE_LABEL, SOURCE_LABELS, TARGET_LABELS
@@ -67,19 +67,18 @@ async def keep_namespace_access(
 
 
 def _warn_about_unshared_peers(site: InstallationSite, name: str, labels: Json) -> list[str]:
-    """Return a warning if a namespace opens its Services to only some of its peer clusters.
+    """Return a warning if a namespace lets its pods run in only some of its peer clusters.
 
-    The peers are the clusters whose pods the namespace accepts. The namespace's own pods cannot run
-    in a peer to which its Services are closed.
+    The peers are the clusters whose pods the namespace accepts.
     """
-    targets = list_targets_of_services(cast(dict[str, str], labels))
+    targets = list_targets_of_pods(cast(dict[str, str], labels))
     peers = {key.removeprefix(SOURCE_LABELS) for key in labels if key.startswith(SOURCE_LABELS)}
     missing = sorted(peer for peer in peers - {ALL_SOURCES} if not includes_target(targets, peer))
     if not (targets and missing):
         return []
     warning = (
         f"{site.name}: the pods of namespace {name} cannot run in {', '.join(missing)}, because "
-        f"the namespace shares its Services only with {', '.join(sorted(targets))}. To share it "
+        f"the labels of the namespace allow only {', '.join(sorted(targets))}. To share it "
         f"with all clusters, pass --share-namespace {name}"
     )
     return [warning]

@@ -20,10 +20,11 @@ from mcs.install.sites import NAMESPACE, InstallationSite
 from mcs.install.uninstall import VIRTUAL_NODE_SELECTOR, list_pods_by_role
 from mcs.install.volume_policy import is_volume_policy_rejected
 from mcs.install.waiting import InstallProgress
+from mcs.kubernetes.consent import list_targets_of_services
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, NODES
 from mcs.kubernetes.ownership import PodRole
-from mcs.names import TARGET_LABELS, format_stand_in_namespace
+from mcs.names import NAMESPACE_ENABLED, TARGET_LABELS, format_stand_in_namespace
 from mcs.settings import SOURCE, TARGET
 
 
@@ -96,10 +97,11 @@ async def _check_removed_role_is_unused(site: InstallationSite) -> None:
 
 async def _check_relay_is_unused(site: InstallationSite) -> None:
     for namespace in (await site.api.list(NAMESPACES)).items:
-        if any(key.startswith(TARGET_LABELS) for key in namespace.metadata.labels or {}):
+        if list_targets_of_services(namespace.metadata.labels):
             raise BadSettings(
                 f"cannot turn off relay.enabled in {site.name}, because the namespace "
-                f"{namespace.metadata.name} needs the relay: remove its {TARGET_LABELS}… labels"
+                f"{namespace.metadata.name} needs the relay: set its {TARGET_LABELS}… labels "
+                f"to {NAMESPACE_ENABLED}, which allows only the placement of pods"
             )
 
 

@@ -4,9 +4,11 @@ The key of such a label is `to.multicluster-scheduler/<target>`, where `ALL` sta
 target. The value depends on the kind of the object:
 
     Service, ServiceAccount   enabled    opens this object
+    Namespace                 enabled    opens nothing
     Namespace                 services   opens the Services of the namespace
     Namespace                 all        opens its Services and its ServiceAccounts
 
+If a Namespace has such labels, its pods may run only in the targets that the labels name.
 Storing data needs a separate Namespace label, `volumes.multicluster-scheduler/<target>=enabled`.
 """
 
@@ -29,6 +31,11 @@ def list_targets_of_object(labels: Labels) -> frozenset[str]:
     return _list_targets(labels, (NAMESPACE_ENABLED,))
 
 
+def list_targets_of_pods(namespace_labels: Labels) -> frozenset[str]:
+    """Return the targets to which a namespace restricts its pods, if any."""
+    return _list_targets(namespace_labels, (NAMESPACE_ENABLED, OPEN_SERVICES, OPEN_ALL))
+
+
 def list_targets_of_services(namespace_labels: Labels) -> frozenset[str]:
     """Return the targets to which a namespace opens its Services."""
     return _list_targets(namespace_labels, (OPEN_SERVICES, OPEN_ALL))
@@ -49,9 +56,16 @@ def includes_target(targets: Collection[str], target: str) -> bool:
     return target in targets or ALL_TARGETS in targets
 
 
-def allows_placement(service_targets: Collection[str], target: str) -> bool:
+def allows_placement(targets: Collection[str], target: str) -> bool:
     """Return whether pods may run in `target`, given the targets that their namespace names."""
-    return not service_targets or includes_target(service_targets, target)
+    return not targets or includes_target(targets, target)
+
+
+def suggest_label_value(service_targets: Collection[str], account_targets: Collection[str]) -> str:
+    """Return the value that gives a further target the access that the namespace already gives."""
+    if account_targets:
+        return OPEN_ALL
+    return OPEN_SERVICES if service_targets else NAMESPACE_ENABLED
 
 
 def _list_targets(

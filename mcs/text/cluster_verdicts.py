@@ -129,16 +129,17 @@ def _build_rows(
     if own_namespace_only:
         verdicts = {name: restrict_verdict_to_namespace(each) for name, each in verdicts.items()}
     described = correct_older_verdicts(state, proxy, verdicts)
-    weights = evaluator.scores.get_affinity_weights(result.pods.constraints)
+    has_preferences = bool(result.pods.constraints.preferred)
     scores = choice.scores if choice else {}
     best = max(scores.values(), default=0)
     tied = [name for name in scores if scores[name] == best]
     for name, each in result.clusters.items():
+        weight = evaluator.compute_class_fit(result.pods, name).weight if has_preferences else 0
         words = build_text(
             *_describe_verdict(evaluator, name, each._replace(verdict=described[name])),
             _describe_blocking(state, each.blocking, name, proxy if own_namespace_only else None),
             describe_closed_pools(state, each.adapted, name, verdicts[name]),
-            f", preferred with weight {weight}" if (weight := weights.get_weight(name)) else "",
+            f", preferred with weight {weight}" if weight else "",
             _describe_demotion(choice, name) if choice else "",
         )
         row = ClusterVerdict(

@@ -185,8 +185,9 @@ class Workload:
     async def _leave_the_source(self, copies):
         """Fill the node of c1 before new pods are bound to it, so that they move to c2."""
         await self.run_commands("mcs cluster cordon c2", "wait 10s")
-        names = [await self._create("cpu=1") for _ in range(copies)]
+        await self.run_commands("kube-scheduler of c1 needs 0.1s to notice a change")
         await self.run_commands("create c1 kube-system/filler cpu=100 elected=no")
+        names = [await self._create("cpu=1") for _ in range(copies)]
         await self.run_commands("wait 1s", "mcs cluster uncordon c2")
         for name in names:
             await self._wait_for_phase(name, "Running")

@@ -1,11 +1,11 @@
-"""Many pods deleted at once: replaced by their controller, or with their namespace."""
+"""The labels of a namespace, and the deletion of many of its pods at once."""
 
 import json
 
 import pytest
 
 from tests.control_planes.pairs import OURS, Pair, deleting
-from tests.control_planes.pods import path, template
+from tests.control_planes.pods import path, pod, template
 from tools.federation import keep_stopped
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
@@ -28,6 +28,25 @@ async def test_a_controller_replaces_a_proxy_whose_delegate_was_deleted(federati
     await federation.wait("another proxy runs", replaced)
     delegates = await target.api.items(path(namespace))
     assert len(delegates) == 2
+
+
+@pytest.mark.parametrize("value", ["services", "enabled"])
+async def test_a_source_without_a_relay_keeps_pods_out_of_a_target_that_its_labels_omit(
+    federation, namespace, value
+):
+    source, label = federation.planes["c1"], "to.multicluster-scheduler/"
+    await source.kubectl("label", "namespace", namespace, f"{label}c1={value}")
+    await source.apply(pod("pinned", namespace=namespace, cluster="c2"))
+
+    await source.api.wait(
+        path(namespace, "pinned"), lambda each: f"{label}c2" in str(each["status"])
+    )
+    assert await federation.planes["c2"].api.items(path(namespace)) == []
+
+    await source.kubectl("label", "namespace", namespace, f"{label}c2={value}")
+    await source.api.wait(
+        path(namespace, "pinned"), lambda each: each["status"]["phase"] == "Running"
+    )
 
 
 async def test_deleting_a_source_namespace_deletes_its_delegates(federation, namespace):
@@ -96,14 +115,14 @@ async def test_mcs_release_lets_a_namespace_deletion_finish_while_the_target_age
         stuck = await federation.wait("the status names what waits", named)
         stuck.sort(key=lambda each: each["what"])
         assert [each["what"] for each in stuck] == [f"deletion of {pod}" for pod in pods]
-        for pod, each in zip(pods, stuck, strict=True):
+        for name, each in zip(pods, stuck, strict=True):
             assert each["waits_for"] == "c2 (agent stopped) to delete its delegate"
-            assert each["commands"] == ["mcs check", f"mcs release {pod}", "mcs cluster remove c2"]
+            assert each["commands"] == ["mcs check", f"mcs release {name}", "mcs cluster remove c2"]
         for place in (running, ended):
             assert deleting(await source.api.get(place.proxy))
 
-        for pod in pods:
-            await federation.mcs("release", pod)
+        for name in pods:
+            await federation.mcs("release", name)
         await source.api.wait_gone(f"/api/v1/namespaces/{namespace}", timeout_s=60)
         assert len(await target.api.items(path(namespace))) == 2
 

@@ -176,6 +176,30 @@ async def test_a_preference_for_ssds_does_not_cancel_the_preference_of_the_names
     assert await wait_for_clusters(federation, namespace, 2) == {"c3": 2}
 
 
+async def test_pods_get_the_preferred_nodes_of_another_cluster_once_the_first_are_full(
+    federation, namespace
+):
+    for name in "c2", "c3":
+        first, *_ = await federation.planes[name].api.items("/api/v1/nodes?labelSelector=planet")
+        await federation.planes[name].kubectl("label", "node", first["metadata"]["name"], "gpu=new")
+    async with replayed_log(federation) as log:
+        await log.read_to(
+            "the labels",
+            lambda state: all(
+                any("gpu" in each.labels for each in state.inventory.nodes[name].values())
+                for name in ("c2", "c3")
+            ),
+        )
+    new = {"matchExpressions": [{"key": "gpu", "operator": "In", "values": ["new"]}]}
+    terms = [{"weight": 100, "preference": new}]
+    affinity = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}
+    container = {"resources": {"requests": {"memory": "10Gi"}}}
+
+    await deploy(federation, namespace, 2, {"affinity": affinity, "container": container})
+
+    assert await wait_for_clusters(federation, namespace, 2) == {"c2": 1, "c3": 1}
+
+
 @pytest.mark.parametrize("kind", ["Pod", "Deployment", "StatefulSet", "Job"])
 async def test_kubectl_warns_about_a_rule_that_mcs_cannot_apply(federation, namespace, kind):
     async def create(key):

@@ -147,17 +147,22 @@ class ReferencePlacement:
         best = fitting[int(np.argmax(scores))].name
         replica_counts = self.replica_counts(proxy, best)
         fitting = [name for name, count in replica_counts.items() if count > 0]
+        if is_real:
+            weight = self.preference(proxy, best)
+            fitting = [n for n in fitting if self.weigh(proxy, [self.nodes[best][n]]) == weight]
         sign = -1 if is_real else 1
         node = min(fitting, key=lambda name: (sign * replica_counts[name], name))
-        self.book(proxy, best, self.find_tightest_node(proxy, best)[2] if packing else node)
+        self.book(
+            proxy, best, self.find_tightest_node(proxy, best, fitting)[2] if packing else node
+        )
 
-    def find_tightest_node(self, proxy, cluster):
+    def find_tightest_node(self, proxy, cluster, among=None):
         """Return the free GPUs, the replicas and the name of the fullest node that has room."""
         nodes = self.nodes[cluster]
         return min(
             (nodes[name].allocatable[GPU] - self.used(cluster, name).get(GPU, 0), count, name)
             for name, count in self.replica_counts(proxy, cluster).items()
-            if count > 0
+            if count > 0 and (among is None or name in among)
         )
 
     def book(self, proxy, cluster, node):
@@ -250,8 +255,15 @@ class ReferencePlacement:
         return (0,)
 
     def preference(self, proxy, cluster):
+        """Return the weight of the best node with room. Prospective nodes count together."""
+        nodes = self.nodes[cluster]
+        if self.nodes is not self.state.inventory.nodes:
+            return self.weigh(proxy, nodes.values())
+        counts = self.replica_counts(proxy, cluster)
+        return max(self.weigh(proxy, [nodes[name]]) for name in counts if counts[name] > 0)
+
+    def weigh(self, proxy, nodes):
         """Return the total weight of the preferred terms that match a usable node."""
-        nodes = self.nodes.get(cluster, {}).values()
         usable = [node for node in nodes if not find_node_exclusion(proxy.constraints, node)]
         return sum(
             each.weight

@@ -28,6 +28,7 @@ from mcs.events.constraints import (
     Constraints,
     Dependency,
     NodeSelectorTerm,
+    Preference,
     Requirement,
     Taint,
     Toleration,
@@ -132,6 +133,7 @@ def story():
     _restart_gang(world)
     _revoke_unsent_placement(world)
     _follow_first_pod(world)
+    _restrict_and_prefer(world)
     _share_fairly(world)
     _compact(world)
     world.mark()
@@ -436,6 +438,18 @@ def _share_fairly(world):
     settle()
     create("c1", 1)
     settle()
+
+
+def _restrict_and_prefer(world):
+    """Place a pod on its preferred node, in the only target that its namespace allows."""
+    for name, models in ("v1", "b"), ("v2", "ab"):
+        world.capacity(name, *(node(each, labels={"model": each}) for each in models))
+    world.capacity("c7", ObjectObserved(kind="Consent", name="default", value='{"pods":["v2"]}'))
+    term = NodeSelectorTerm(labels=(Requirement(key="model", operator="In", values=("b",)),))
+    constraints = Constraints(preferred=(Preference(weight=100, term=term),))
+    world.proxies("c7", proxy("picky", constraints=constraints))
+    [placed] = world.cycle()
+    assert (placed.target, placed.node) == ("v2", "b")
 
 
 def _run_and_end(world):

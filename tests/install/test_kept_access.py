@@ -20,7 +20,7 @@ async def list_warnings(consents, objects):
     return await keep_namespace_access(site, objects, "ml", ["c1", "c2"])
 
 
-@pytest.mark.parametrize("consents", [{"c2": "all"}, {"c2": "services"}])
+@pytest.mark.parametrize("consents", [{"c2": "all"}, {"c2": "services"}, {"c2": "enabled"}])
 async def test_opening_a_shared_namespace_warns_about_the_clusters_without_consent(consents):
     [warning] = await list_warnings(consents, [build_open_namespace("ml", PEERS)])
 
@@ -28,7 +28,10 @@ async def test_opening_a_shared_namespace_warns_about_the_clusters_without_conse
     assert "--share-namespace ml" in warning
 
 
-@pytest.mark.parametrize("consents", [{}, {"ALL": "services"}, {"c2": "all", "c3": "all"}])
+@pytest.mark.parametrize(
+    "consents",
+    [{}, {"ALL": "services"}, {"c2": "all", "c3": "all"}, {"c2": "all", "c3": "enabled"}],
+)
 async def test_there_is_no_warning_if_the_pods_can_run_in_every_cluster(consents):
     assert not await list_warnings(consents, [build_open_namespace("ml", PEERS)])
 

@@ -23,6 +23,7 @@ from mcs.events.observations import ObjectGone, ObjectObserved
 from mcs.kubernetes.consent import (
     list_targets_of_accounts,
     list_targets_of_object,
+    list_targets_of_pods,
     list_targets_of_services,
 )
 from mcs.kubernetes.kinds import NAMESPACES, SERVICE_ACCOUNTS, SERVICES, Kind, Object
@@ -45,18 +46,24 @@ class _NamedConsent(NamedTuple):
 
 
 class ConsentReporter:
-    """A reporter of the targets to which a source opens its Services and ServiceAccounts.
+    """A reporter of the targets that may run a source's pods, and use its Services and accounts.
+
+    If `relay` is false, remote pods cannot use the source's Services and ServiceAccounts. The
+    reporter then reads only the labels of namespaces, which still restrict where pods run.
 
     Attributes:
         on_confirmed: Receives the uid of a proxy that `hold` has delayed, once it may be published.
     """
 
-    def __init__(self, publisher: ObservationPublisher, cluster: Cluster, clock: Clock) -> None:
+    def __init__(
+        self, publisher: ObservationPublisher, cluster: Cluster, clock: Clock, *, relay: bool
+    ) -> None:
         self.on_confirmed: Callable[[str], None] = lambda _: None
         self._publisher = publisher
         self._cluster = cluster
+        self._has_relay = relay
         self._namespaces: Informer[Any, _NamedConsent] = Informer(
-            cluster, NAMESPACES, clock, keep=_read_namespace, on_change=self._on_change
+            cluster, NAMESPACES, clock, keep=self._read_namespace, on_change=self._on_change
         )
         self._accounts: Informer[Any, _NamedConsent] = Informer(
             cluster, SERVICE_ACCOUNTS, clock, keep=_read_account, on_change=self._on_change
@@ -64,6 +71,9 @@ class ConsentReporter:
         self._services: Informer[Any, frozenset[str]] = Informer(
             cluster, SERVICES, clock, keep=_read_service, on_change=self._on_service
         )
+        self._informers: list[Informer[Any, Any]] = [self._namespaces]
+        if relay:
+            self._informers += self._accounts, self._services
         # For each target, the number of Services whose labels name it.
         self._service_targets = Counter[str]()
         self._current: dict[str, Consent] = {}
@@ -75,12 +85,13 @@ class ConsentReporter:
     async def run(self) -> None:
         """Watch the labels and confirm them for new proxies, until cancelled."""
         async with EndlessTaskGroup() as tasks:
-            for part in (self._namespaces, self._accounts, self._services, self._queue):
-                tasks.create_task(part.run())
+            for informer in self._informers:
+                tasks.create_task(informer.run())
+            tasks.create_task(self._queue.run())
 
     async def wait_until_synced(self) -> None:
         """Wait until the labels of all objects have been listed."""
-        for informer in (self._namespaces, self._accounts, self._services):
+        for informer in self._informers:
             await informer.synced.wait()
 
     def publish_all(self) -> None:
@@ -132,15 +143,16 @@ class ConsentReporter:
         pods = dict(self._held.get(namespace, {}))
         if not pods:
             return None
-        checks = await asyncio.gather(
-            self._is_current(self._namespaces, NAMESPACES, _read_namespace, "", namespace),
-            self._are_services_current(namespace),
-            *(
+        checks = [
+            self._is_current(self._namespaces, NAMESPACES, self._read_namespace, "", namespace)
+        ]
+        if self._has_relay:
+            checks.append(self._are_services_current(namespace))
+            checks += (
                 self._is_current(self._accounts, SERVICE_ACCOUNTS, _read_account, namespace, name)
                 for name in sorted(set(pods.values()))
-            ),
-        )
-        if not all(checks):
+            )
+        if not all(await asyncio.gather(*checks)):
             return RETRY_S
         for uid in pods:
             del self._held[namespace][uid]
@@ -176,14 +188,16 @@ class ConsentReporter:
         }
         return labeled == self._services.objects.get(namespace, {})
 
-
-def _read_namespace(namespace: Object) -> _NamedConsent | None:
-    labels = namespace.metadata.labels
-    consent = Consent(
-        services=tuple(sorted(list_targets_of_services(labels))),
-        identity=tuple(sorted(list_targets_of_accounts(labels))),
-    )
-    return _NamedConsent(namespace.metadata.name, consent) if consent.services else None
+    def _read_namespace(self, namespace: Object) -> _NamedConsent | None:
+        targets = list_targets_of_pods(namespace.metadata.labels)
+        access_labels = namespace.metadata.labels if self._has_relay else None
+        services = list_targets_of_services(access_labels)
+        consent = Consent(
+            services=tuple(sorted(services)),
+            identity=tuple(sorted(list_targets_of_accounts(access_labels))),
+            pods=tuple(sorted(targets - services)),
+        )
+        return _NamedConsent(namespace.metadata.name, consent) if targets else None
 
 
 def _read_account(account: Object) -> _NamedConsent | None:

@@ -58,7 +58,7 @@ class ClusterObserver:
     The caller must run `publisher`, `cluster_status` and `placements`. `placements` and `objects`
     are None if the cluster is not a target, and `source` is False if it is not a source. `pools`
     are the autoscaling node pools that the operator declared, and `labels` are the cluster labels.
-    `relay` says whether the cluster runs a relay, without which a source reports no consent.
+    `relay` says whether the cluster runs a relay.
 
     Attributes:
         resyncs: For each channel, the sequence at which its last completed resync started.
@@ -96,7 +96,7 @@ class ClusterObserver:
         self._scale_ups = ScaleUpTracker(cluster, clock, pods, self._on_autoscaler_answer)
         self._placements, self._storage = placements, storage
         self.proxies = None
-        self._consent = ConsentReporter(publisher, cluster, clock) if source and relay else None
+        self._consent = ConsentReporter(publisher, cluster, clock, relay=relay) if source else None
         if source:
             self.proxies = ProxyReporter(publisher, keys, pods, cluster, clock, labels=labels or {})
             self._connect_proxy_reporter(self.proxies, preferences)

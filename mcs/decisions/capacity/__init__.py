@@ -2,6 +2,7 @@
 
     node_chooser    applies the scoring policy to the real or the prospective nodes
     scores          scores clusters, and recomputes only what has changed
+    preferences     weighs clusters and nodes by a pod's preferred node affinity
     shapes          tracks how many pods of one shape fit on each node and in each cluster
     kernel          counts those pods, in C (`kernel.c`) or in numpy
     node_filter     evaluates the node filters once for each kind of node

@@ -130,6 +130,25 @@ int64_t best(const KernelTable *t, int64_t begin, int64_t end)
     return found;
 }
 
+/* Return the row with the highest weight on which a pod fits. The higher key breaks ties. */
+int64_t preferred(const KernelTable *t, int64_t begin, int64_t end, const int64_t *weights,
+                  _Bool packed)
+{
+    int64_t weight = -1, highest = 0, found = -1, limit;
+    for (int64_t row = begin; row < end; row++) {
+        if (weights[row - begin] < weight || !t->passes[row])
+            continue;
+        int64_t replicas = count_fitting(t, t->free + row, t->nodes, &limit);
+        if (replicas < 1)
+            continue;
+        int64_t key =
+            packed ? compute_packing_key(t, row, replicas) : replicas << BITS | t->rank[row];
+        if (weights[row - begin] > weight || key > highest)
+            weight = weights[row - begin], highest = key, found = row;
+    }
+    return found;
+}
+
 /* Map a number of replicas to the common scale, exactly as MostReplicas.scale does. */
 static int64_t scale(int64_t replicas)
 {

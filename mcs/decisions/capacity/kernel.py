@@ -51,6 +51,7 @@ def load_c_library(path: str) -> ctypes.CDLL:
     library.follow.argtypes, library.follow.restype = [address, row, row], None
     library.best.argtypes, library.best.restype = [address, row, row], row
     text, flag = ctypes.c_char_p, ctypes.c_bool
+    library.preferred.argtypes, library.preferred.restype = [address, row, row, text, flag], row
     library.choose.argtypes = [address, row, row, text, text, text, row, flag]
     library.choose.restype = row
     library.keys.argtypes, library.keys.restype = [address, row, row, address], None
@@ -149,6 +150,15 @@ class ReplicaCounter:
     def find_best_node_row(self, rows: slice) -> int:
         """Return the row of the node on which the most pods fit. At least one pod must fit."""
         return int(rows.start) + int(self.compute_node_sort_keys(rows).argmax())
+
+    def find_preferred_row(self, rows: slice, weights: bytes, *, is_packed: bool) -> int:
+        """Return the row of the node with the highest weight on which the pod fits.
+
+        `weights` holds one int64 per row, and the higher key breaks ties. The pod must fit.
+        """
+        keys = self.compute_packing_keys(rows) if is_packed else self.compute_node_sort_keys(rows)
+        usable = np.where(keys > 0, np.frombuffer(weights, np.int64), -1)
+        return int(rows.start) + int((keys * (usable == usable.max())).argmax())
 
     def choose_cluster_and_node(
         self,
@@ -274,6 +284,11 @@ class CompiledReplicaCounter(ReplicaCounter):
     def find_best_node_row(self, rows: slice) -> int:
         """Return the row of the node on which the most pods fit. At least one pod must fit."""
         row: int = self._library.best(self._address, rows.start, rows.stop)
+        return row
+
+    def find_preferred_row(self, rows: slice, weights: bytes, *, is_packed: bool) -> int:
+        """Return the row of the node with the highest weight on which the pod fits."""
+        row: int = self._library.preferred(self._address, rows.start, rows.stop, weights, is_packed)
         return row
 
     def choose_cluster_and_node(

@@ -6,7 +6,9 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from mcs.accelerators import is_accelerator, list_accelerators
-from mcs.decisions.capacity.scores import ClusterRanking, ClusterScores
+from mcs.decisions.capacity.preferences import PreferenceWeights
+from mcs.decisions.capacity.scores import ClusterFit, ClusterRanking, ClusterScores
+from mcs.decisions.capacity.shapes import PodShapeCapacity
 from mcs.decisions.policies.auto import to_packing_policy
 from mcs.decisions.policies.candidates import Scoring
 from mcs.decisions.policies.preferring import POINTS, NodeAffinityBonusPolicy
@@ -17,8 +19,20 @@ from mcs.projections.nodes import NodeTable
 from mcs.projections.state import State
 from mcs.quantities import Resources
 
-PreparedScoring = tuple[ClusterRanking, Scoring, ReplicaScoreFormula | None]
-"""The inputs for choosing a cluster: the allowed clusters, the policy, and its formula if any."""
+
+class PreparedScoring(NamedTuple):
+    """The inputs for choosing a cluster.
+
+    Attributes:
+        ranking: The allowed clusters.
+        formula: The policy as a formula, if it has such a form.
+        preferences: The pod's preferred node affinity, if it affects the choice of a node.
+    """
+
+    ranking: ClusterRanking
+    policy: Scoring
+    formula: ReplicaScoreFormula | None
+    preferences: PreferenceWeights | None = None
 
 
 class NodeChoice(NamedTuple):
@@ -42,6 +56,8 @@ class NodeChooser:
         self._policy = parse_policy_or_default(state.policy.score)
         self._sum = to_replica_score_formula(self._policy, self.scores.build_policy_input())
         self._packing_policy = None if table.packs else to_packing_policy(self._policy)
+        # For prospective nodes, the autoscaler chooses the pool, and it may ignore preferences.
+        self._weighs_free_nodes = state.features.free_preferred_nodes and not table.packs
         self.scores.set_rules(
             packs_accelerators=self._packing_policy is not None,
             names_unmet_requests=state.features.oversized_verdicts,
@@ -56,19 +72,52 @@ class NodeChooser:
             and bool(list_accelerators(requests))
         )
 
-    def prepare_scoring(self, ranking: ClusterRanking, constraints: Constraints) -> PreparedScoring:
+    def prepare_scoring(
+        self, ranking: ClusterRanking, constraints: Constraints, *, is_exact: bool = False
+    ) -> PreparedScoring:
         """Return the scoring policy for a class, including its preferred node affinity.
 
         The result has affinity weights only for the clusters in which the pods fit now. It must
-        therefore be prepared again when capacity has become free.
+        therefore be prepared again when capacity has become free. Unless `is_exact` is true, the
+        weights are upper bounds, which are much faster to compute (see `choose_preferred_node`).
         """
         packing = self._packing_policy if ranking.shape.is_packed else None
         if not constraints.preferred:
-            return (
-                (ranking, self._policy, self._sum) if packing is None else (ranking, packing, None)
-            )
+            formula = self._sum if packing is None else None
+            return PreparedScoring(ranking, packing or self._policy, formula)
         replicas = self.scores.count_replicas(ranking)
-        weights = self.scores.get_affinity_weights(constraints).get_weights(replicas)
+        preferences = self.scores.get_affinity_weights(constraints)
+        if is_exact and self._weighs_free_nodes:
+            weights = preferences.compute_weights(ranking.shape, replicas)
+        else:
+            weights = preferences.get_upper_bounds(replicas)
         policy = NodeAffinityBonusPolicy(packing or self._policy, POINTS * weights)
-        candidates = self.scores.build_policy_input(ranking.source)
-        return ranking, policy, to_replica_score_formula(policy, candidates)
+        formula = to_replica_score_formula(policy, self.scores.build_policy_input(ranking.source))
+        affects_nodes = self._weighs_free_nodes and preferences.mixed
+        return PreparedScoring(ranking, policy, formula, preferences if affects_nodes else None)
+
+    def choose_preferred_node(self, prepared: PreparedScoring, cluster: str) -> str:
+        """Return the best node of the chosen cluster, or "" if the cluster's score was too high.
+
+        A score is too high if the nodes that earned its bonus are full. Bookings only lower the
+        weights, so a cluster whose score is still correct is the best cluster.
+        """
+        ranking, policy, _, preferences = prepared
+        assert preferences is not None
+        assert isinstance(policy, NodeAffinityBonusPolicy)
+        number = self.scores.columns.numbers[cluster]
+        node, weight = preferences.find_best_node(ranking.shape, number)
+        return node if POINTS * weight == policy.points[number] else ""
+
+    def compute_fit(
+        self, shape: PodShapeCapacity, constraints: Constraints, cluster: str
+    ) -> ClusterFit:
+        """Return how many pods fit in a cluster, with the best node and its affinity weight."""
+        fit = self.scores.compute_shape_fit(shape, cluster)
+        number = self.scores.columns.numbers.get(cluster) if constraints.preferred else None
+        if number is None:
+            return fit
+        preferences = self.scores.get_affinity_weights(constraints)
+        if fit.node and self._weighs_free_nodes:
+            return ClusterFit(fit.total, *preferences.find_best_node(shape, number))
+        return fit._replace(weight=preferences.get_upper_bound(number))

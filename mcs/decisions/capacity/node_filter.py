@@ -7,7 +7,7 @@ the filters are evaluated for each node.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -141,17 +141,6 @@ class NodeFilter:
         self._evaluate_new_kinds(len(self._kinds.examples) - 1)
         return self._reasons
 
-    def has_passing_node(self, nodes: list[NodeState | None], node_kinds: Iterable[int]) -> bool:
-        """Return whether the pod may run on any of the nodes, whose kinds are `node_kinds`."""
-        by_kind = self.pass_flags_by_node_kind
-        if by_kind is not None:
-            return any(by_kind[kind] for kind in node_kinds)
-        # The pod's constraints usually allow only a few host names, while a cluster can have
-        # thousands of nodes. Filter the nodes by host name before running the slower full check.
-        if hosts := self._hosts:
-            nodes = [each for each in nodes if each and each.labels.get(HOSTNAME_LABEL) in hosts]
-        return any(not self.find_exclusion(each, NO_NODE) for each in nodes)
-
     def compute_pass_flags(
         self, nodes: list[NodeState | None], kinds: Column, rows: Rows | slice
     ) -> npt.NDArray[np.bool_]:
@@ -160,6 +149,13 @@ class NodeFilter:
         if by_kind is not None:
             return by_kind[kinds[rows]]
         selected = nodes[rows] if isinstance(rows, slice) else [nodes[row] for row in rows.tolist()]
+        # The pod's constraints usually allow only a few host names, while a cluster can have
+        # thousands of nodes. Filter the nodes by host name before running the slower full check.
+        if hosts := self._hosts:
+            selected = [
+                each if each and each.labels.get(HOSTNAME_LABEL) in hosts else None
+                for each in selected
+            ]
         flags = [
             node is not None and not find_node_exclusion(self._constraints, node)
             for node in selected

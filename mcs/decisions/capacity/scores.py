@@ -18,6 +18,7 @@ from mcs.decisions.capacity.drained import DrainedCapacity
 from mcs.decisions.capacity.kernel import Matrix
 from mcs.decisions.capacity.node_columns import CapacityColumns, ClusterTotals
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, add_required_affinity_term
+from mcs.decisions.capacity.preferences import PreferenceWeights
 from mcs.decisions.capacity.shapes import EligibleNodes, PassFlags, PodShapeCapacity
 from mcs.decisions.policies.best_fit import BestFit
 from mcs.decisions.policies.candidates import Candidates, Column, Scoring
@@ -38,8 +39,6 @@ _T = TypeVar("_T")
 _MAX_SHAPES: Final = 20_000
 MAX_RANKINGS: Final = 20_000
 _SPARE_KINDS: Final = 10_000
-_MAX_WEIGHT: Final = 1 << 40
-"""The cap on preference weights, which keeps scores within 64 bits whatever an agent reports."""
 
 _encoder = msgspec.json.Encoder(order="sorted")
 
@@ -50,10 +49,12 @@ class ClusterFit(NamedTuple):
     Attributes:
         total: The number of such pods that fit.
         node: The node to book, or an empty string if the pod does not fit.
+        weight: The weight of the pod's preferred node affinity that counts for the cluster.
     """
 
     total: int
     node: str
+    weight: int = 0
 
 
 class ClusterRanking:
@@ -72,42 +73,6 @@ class ClusterRanking:
         self.open = allowed_clusters
         self.among = allowed_clusters.tobytes()
         self.layouts = NEVER_COMPUTED
-
-
-class PreferenceWeights:
-    """The summed weights of the preferred node affinity terms that each cluster satisfies.
-
-    A preference counts if it matches a node that the pod may use. The nodes of a cluster are read
-    once, when the pod first fits there.
-    """
-
-    def __init__(
-        self, columns: CapacityColumns, preferences: Sequence[tuple[int, NodeFilter]]
-    ) -> None:
-        # The cached weights become invalid when nodes are added, removed or relabeled, which
-        # increases `columns.layouts`.
-        self.layouts = columns.layouts
-        self._columns = columns
-        self._preferences = preferences
-        self._weights_by_cluster = np.zeros(len(columns.clusters), np.int64)
-        self._unread = np.ones(len(columns.clusters), np.int64)
-
-    def get_weights(self, replicas: Column) -> Column:
-        """Return each cluster's sum of node affinity weights, valid only where the pod fits."""
-        for number in np.flatnonzero(replicas * self._unread).tolist():
-            self._weights_by_cluster[number], self._unread[number] = self._compute_weight(number), 0
-        return self._weights_by_cluster
-
-    def get_weight(self, cluster: str) -> int:
-        """Sum the weights of the preferred node affinity terms that a cluster satisfies."""
-        number = self._columns.numbers.get(cluster)
-        return 0 if number is None else self._compute_weight(number)
-
-    def _compute_weight(self, number: int) -> int:
-        nodes = self._columns.nodes[self._columns.rows[number]]
-        present = self._columns.present[number]
-        weight = sum(n for n, node in self._preferences if node.has_passing_node(nodes, present))
-        return min(weight, _MAX_WEIGHT)
 
 
 class ClusterScores:
@@ -178,16 +143,17 @@ class ClusterScores:
                 for kept in (self._shapes, self._rankings, self._eligible, self._node_filter):
                     kept.clear()
                 self._weights.clear()
-            # Workloads that differ only in their topology rules can use the same nodes.
-            constraints = msgspec.structs.replace(constraints, topology=())
-            rules = _encoder.encode(constraints)
-            if rules not in self._eligible:
-                eligible = EligibleNodes(self.columns, self._get_node_filter(constraints))
-                self._eligible[rules] = eligible
-            shape = self._shapes[key] = PodShapeCapacity(
-                self.columns, requests, self._eligible[rules]
-            )
+            eligible = self._get_eligible_nodes(constraints)
+            shape = self._shapes[key] = PodShapeCapacity(self.columns, requests, eligible)
         return shape
+
+    def _get_eligible_nodes(self, constraints: Constraints) -> EligibleNodes:
+        # Workloads that differ only in their topology rules can use the same nodes.
+        constraints = msgspec.structs.replace(constraints, topology=())
+        rules = _encoder.encode(constraints)
+        if rules not in self._eligible:
+            self._eligible[rules] = EligibleNodes(self.columns, self._get_node_filter(constraints))
+        return self._eligible[rules]
 
     def _get_node_filter(self, constraints: Constraints) -> NodeFilter:
         rules = _encoder.encode(constraints)
@@ -214,18 +180,20 @@ class ClusterScores:
         return [node for kind in kinds if (node := columns.kinds.examples[kind])]
 
     def get_affinity_weights(self, constraints: Constraints) -> PreferenceWeights:
-        """Return each cluster's summed weights for the pod's preferred node affinity terms."""
+        """Return the weights of clusters and nodes for the pod's preferred node affinity."""
         rules = _encoder.encode(constraints)
         weights = self._weights.get(rules)
         if weights is None or weights.layouts != self.columns.layouts:
             preferences = [
                 (
                     each.weight,
-                    self._get_node_filter(add_required_affinity_term(constraints, each.term)),
+                    self._get_eligible_nodes(add_required_affinity_term(constraints, each.term)),
                 )
                 for each in constraints.preferred
             ]
-            weights = self._weights[rules] = PreferenceWeights(self.columns, preferences)
+            weights = self._weights[rules] = PreferenceWeights(
+                self.columns, self._get_eligible_nodes(constraints), preferences
+            )
         return weights
 
     def get_ranking(

@@ -185,6 +185,14 @@ class PodShapeCapacity:
         assert node is not None, "the caller must choose a cluster in which the pod fits"
         return node.name
 
+    def find_preferred_row(self, rows: slice, weights: bytes) -> int:
+        """Return the best row among the nodes with room that have the highest affinity weight."""
+        return self._counter.find_preferred_row(rows, weights, is_packed=self.is_packed)
+
+    def compute_room_flags(self, rows: slice) -> PassFlags:
+        """Return for each node in `rows` whether the pod fits on that node."""
+        return self._counter.compute_node_sort_keys(rows) > 0
+
     def list_nodes_with_room(self, cluster: int) -> list[str]:
         """Return the names of a cluster's nodes on which the pod fits, the best node first."""
         rows = self._columns.rows[cluster]

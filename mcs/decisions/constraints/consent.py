@@ -1,7 +1,6 @@
 """Limits a pod's targets according to the permissions that its source cluster gives them.
 
 A source reports its `to.` labels (see `mcs.kubernetes.consent`) as objects of the kind `Consent`.
-Only a source that runs a relay reports them.
 """
 
 from __future__ import annotations
@@ -12,13 +11,14 @@ from typing import Final, NamedTuple
 from mcs.decisions.constraints.constraint import Constraint, Hint
 from mcs.decisions.constraints.hints import CLUSTER_STATUS
 from mcs.events.decisions import Excluded, Exclusion
-from mcs.kubernetes.consent import OPEN_ALL, OPEN_SERVICES, allows_placement, includes_target
+from mcs.kubernetes.consent import allows_placement, includes_target, suggest_label_value
 from mcs.kubernetes.objects.dependencies import SINGLE_SERVICES, find_account_name
 from mcs.names import TARGET_LABELS
 from mcs.projections.equivalence import EquivalenceClass, EquivalenceKey
 from mcs.projections.membership import ClusterMember
 from mcs.projections.objects import ReferencedObjects
 from mcs.projections.proxy import Proxy
+from mcs.projections.state import State
 
 
 class SourceAccess(NamedTuple):
@@ -37,7 +37,7 @@ class ConsentConstraint(Constraint):
     def find_exclusion(self, pods: EquivalenceClass, target: ClusterMember) -> Excluded | None:
         """Exclude a target that the namespace does not allow, or that lacks a needed relay."""
         access = get_source_access(self.state.objects, pods.key, target)
-        return check_consent(self.state.objects, pods.key, target, access)
+        return check_consent(self.state, pods.key, target, access)
 
     def get_exclusion_key(self, pods: EquivalenceKey) -> Hashable:
         """Return the properties that determine which consent applies."""
@@ -69,14 +69,16 @@ def get_source_access(
 
 
 def check_consent(
-    objects: ReferencedObjects, pods: EquivalenceKey, target: ClusterMember, access: SourceAccess
+    state: State, pods: EquivalenceKey, target: ClusterMember, access: SourceAccess
 ) -> Excluded | None:
-    """Return an exclusion if the pods would lose their Services or identity in `target`."""
+    """Return an exclusion if `target` is not allowed, or if `access` needs a relay there."""
     if target.name == pods.source:
         return None
-    namespace = objects.get_consent(pods.source, pods.namespace)
-    if not allows_placement(namespace.services, target.name):
-        label = f"{TARGET_LABELS}{target.name}={OPEN_ALL if namespace.identity else OPEN_SERVICES}"
+    namespace = state.objects.get_consent(pods.source, pods.namespace)
+    allowed = namespace.services + (namespace.pods if state.features.placement_consent else ())
+    if not allows_placement(allowed, target.name):
+        value = suggest_label_value(namespace.services, namespace.identity)
+        label = f"{TARGET_LABELS}{target.name}={value}"
         # The detail is stored in decisions, so its format must not change.
         command = f"kubectl label namespace {pods.namespace} {label}"
         return Excluded(reason=Exclusion.TARGET_NOT_ALLOWED, detail=command)

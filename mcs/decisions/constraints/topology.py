@@ -244,11 +244,26 @@ class TopologyConstraint(Constraint):
         preferences = []
         for rule, domains, counts in preferred:
             values = frozenset().union(*(domains.by_cluster[cluster] for cluster in with_room))
-            fewest = min((counts.by_domain[value] for value in values), default=0)
-            best = tuple(sorted(value for value in values if counts.by_domain[value] == fewest))
-            term = NodeSelectorTerm(labels=(Requirement(key=rule.key, operator="In", values=best),))
+            # A cluster can have room although some of its domains are full.
+            for count in sorted({counts.by_domain[value] for value in values}) or [0]:
+                best = tuple(sorted(value for value in values if counts.by_domain[value] == count))
+                requirement = Requirement(key=rule.key, operator="In", values=best)
+                term = NodeSelectorTerm(labels=(requirement,))
+                if not self.state.features.free_preferred_nodes or any(
+                    self._has_room(pods, term, cluster)
+                    for cluster in with_room
+                    if not domains.by_cluster[cluster].isdisjoint(best)
+                ):
+                    break
             preferences.append(Preference(weight=rule.weight, term=term))
         return tuple(preferences)
+
+    def _has_room(self, pods: EquivalenceClass, term: NodeSelectorTerm, cluster: str) -> bool:
+        adapted = self.fleet.adapt(pods, cluster)
+        constraints = add_required_affinity_term(adapted.constraints, term)
+        return (
+            self.fleet.scores.compute_cluster_fit(adapted.requests, constraints, cluster).total > 0
+        )
 
     def _build_variant(
         self,

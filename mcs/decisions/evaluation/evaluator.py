@@ -266,12 +266,19 @@ class Evaluator:
         if among is not None:
             flags = flags & self.filter.to_flags(among)
         prepared = self._prepared.get((pods, grows))
-        if prepared is None or prepared[0].among != flags.tobytes():
+        if prepared is None or prepared.ranking.among != flags.tobytes():
             shape = self.get_shape(pods, grows=grows)
             ranking = chooser.scores.get_ranking(shape, pods.key.source, flags)
             prepared = chooser.prepare_scoring(ranking, pods.constraints)
             self._prepared[pods, grows] = prepared
-        best = chooser.scores.find_best_cluster_and_node(*prepared)
+        ranking, policy, formula, preferences = prepared
+        best = chooser.scores.find_best_cluster_and_node(ranking, policy, formula)
+        if best is not None and preferences is not None:
+            best = best[0], chooser.choose_preferred_node(prepared, best[0])
+            if not best[1]:
+                exact = chooser.prepare_scoring(ranking, pods.constraints, is_exact=True)
+                self._prepared[pods, grows] = exact
+                return self.choose(pods, among, grows=grows)
         # The constructor of a named tuple is three times slower, and this runs for every pod.
         return tuple.__new__(NodeChoice, best) if best is not None else None
 
@@ -281,7 +288,7 @@ class Evaluator:
         scores = np.full(len(self.clusters), EXCLUDED)
         for variant, flags in self.list_variants(pods):
             ranking = self._get_ranking(variant, flags & is_open, grows=grows)
-            _, policy, _ = chooser.prepare_scoring(ranking, variant.constraints)
+            policy = chooser.prepare_scoring(ranking, variant.constraints, is_exact=True).policy
             scores = np.maximum(scores, chooser.scores.compute_scores(ranking, policy))
         pairs = zip(self.clusters, scores.tolist(), strict=True)
         return {name: score for name, score in pairs if score >= 0}
@@ -306,8 +313,9 @@ class Evaluator:
         self, pods: EquivalenceClass, cluster: str, *, grows: bool = False
     ) -> ClusterFit:
         """Return how many more of these pods fit on a cluster's nodes, and the best node."""
-        shape = self.get_shape(self.adapt(pods, cluster), grows=grows)
-        return self._get_chooser(grows=grows).scores.compute_shape_fit(shape, cluster)
+        adapted = self.adapt(pods, cluster)
+        shape = self.get_shape(adapted, grows=grows)
+        return self._get_chooser(grows=grows).compute_fit(shape, adapted.constraints, cluster)
 
     def get_shape(self, adapted: EquivalenceClass, *, grows: bool = False) -> PodShapeCapacity:
         """Return the capacity tracker for a class that was already adapted to a cluster."""

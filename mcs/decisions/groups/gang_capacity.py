@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from copy import copy
 from typing import Protocol
 
 from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.groups.gang_placement import GangCapacity
 from mcs.decisions.policies.candidates import Column
+from mcs.events.constraints import Constraints
 from mcs.projections.equivalence import EquivalenceClass
 
 
@@ -44,6 +46,13 @@ class FreeGangCapacity:
         self._evaluator = evaluator
         self._grows = grows and evaluator.prospective is not None
         self._taken = set(taken)
+        self.prefers_nodes = evaluator.features.free_preferred_nodes
+
+    def ignore_node_preferences(self) -> FreeGangCapacity:
+        """Return a view of this capacity that books nodes regardless of preferred node affinity."""
+        view = copy(self)
+        view.prefers_nodes = False
+        return view
 
     def count_at_most(self, shape: EquivalenceClass) -> Column:
         """Return how many more pods fit in each allowed cluster if members may share nodes."""
@@ -73,9 +82,14 @@ class FreeGangCapacity:
 
     def book(self, shape: EquivalenceClass, cluster: str) -> str:
         """Book capacity for one pod in a cluster where it fits, and return the node's name."""
-        node = self._evaluator.compute_class_fit(shape, cluster).node
+        evaluator, adapted = self._evaluator, self._evaluator.adapt(shape, cluster)
+        constraints = adapted.constraints if self.prefers_nodes else Constraints()
+        node = evaluator.real.compute_fit(evaluator.get_shape(adapted), constraints, cluster).node
         if node and shape.key.conflict:
-            node = next(iter(self._list_unshared_nodes(shape, cluster)), "")
+            nodes = self._list_unshared_nodes(shape, cluster)
+            if constraints.preferred:
+                nodes = evaluator.scores.get_affinity_weights(constraints).sort(cluster, nodes)
+            node = next(iter(nodes), "")
             self._taken.add((shape.key.conflict, NodeChoice(cluster, node)))
         if not node:
             assert self._grows, "the caller must choose a cluster where the pod fits"

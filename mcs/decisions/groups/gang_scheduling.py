@@ -308,12 +308,23 @@ def book_members(
         )
         for pods in dict.fromkeys(classes)
     }
-    return place_gang(
-        [members[pods] for pods in classes],
-        ConstrainedGangCapacity(evaluator, capacity),
-        spread=spread,
-        tries_second_order=evaluator.features.second_gang_order,
-    )
+    capacities = [capacity]
+    # Members of one shape can fill the preferred nodes, although only those nodes suit another
+    # shape. A preference must not keep a gang from starting.
+    has_preferences = len(members) > 1 and any(pods.constraints.preferred for pods in members)
+    may_retry = has_preferences and evaluator.features.free_preferred_nodes
+    if may_retry and isinstance(capacity, FreeGangCapacity):
+        capacities.append(capacity.ignore_node_preferences())
+    for each in capacities:
+        places = place_gang(
+            [members[pods] for pods in classes],
+            ConstrainedGangCapacity(evaluator, each),
+            spread=spread,
+            tries_second_order=evaluator.features.second_gang_order,
+        )
+        if places is not None:
+            return places
+    return None
 
 
 def _list_member_clusters(

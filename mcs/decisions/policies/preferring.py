@@ -1,7 +1,7 @@
 """Combines a policy with a pod's preferred node affinity.
 
-The policy's scores are mapped to the range 0 to 1000. Each preferred term that matches a node of a
-cluster then adds ten times its weight. A term of weight 100 thus counts as much as the policy.
+The policy's scores are mapped to the range 0 to 1000. Each cluster then gets ten times its weight
+(see `capacity.preferences`). A term of weight 100 thus counts as much as the policy.
 """
 
 from __future__ import annotations

@@ -294,7 +294,13 @@ class ReservationPlanner:
         )
         best = search.find_best_plan(current.nodes, stalled)
         if best is not None and best.is_better_than(present._replace(shortfall=to_beat)):
-            return self._build_reservation(proxy, best, stalls, stalled)
+            move = self._build_reservation(proxy, best, stalls, stalled)
+            if not self._state.features.lasting_timeouts or _is_progress(current, move):
+                return move
+            if self._now_s < current.review_at_s and not is_large:
+                return msgspec.structs.replace(
+                    move, shortfall=current.shortfall, review_at_s=current.review_at_s
+                )
         if has_known_start and 0 < self._compute_known_start_s(present) < current.start_by_s:
             return self._build_reservation(proxy, present, stalls, stalled)
         if self._now_s < current.review_at_s:
@@ -455,6 +461,17 @@ class ReservationPlanner:
             if row is not None and name not in names:
                 self._taken_rows.append(row)
             names.add(name)
+
+
+def _is_progress(current: NodesReserved, move: NodesReserved) -> bool:
+    """Return whether a move to other nodes may restart the timeout of a reservation.
+
+    While a gang awaits an old pod on one node, short pods backfill its other nodes. Unreserved
+    nodes are then often emptier. If each such move restarted the timeout, the gang would wait
+    forever for a pod that never ends.
+    """
+    awaits_same_pod = move.awaited is not None and move.awaited == current.awaited
+    return not awaits_same_pod or move.shortfall < current.shortfall
 
 
 def _build_loss_of_nodes(event: NodesReserved) -> NodesReleased:

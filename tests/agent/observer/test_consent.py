@@ -1,4 +1,4 @@
-"""A source with a relay reports its `to.` labels before the pods that depend on them."""
+"""A source reports its `to.` labels before the pods that depend on them."""
 
 import pytest
 
@@ -24,14 +24,16 @@ async def create(source, kind, name, **values):
 
 
 @pytest.mark.parametrize("relay", [True, False])
-async def test_only_a_source_with_a_relay_reports_its_labels_and_repeats_them_in_a_resync(relay):
+async def test_a_source_reports_its_labels_and_repeats_them_in_a_resync(relay):
     source = Target(roles=("source",), relay=relay)
-    await create(source, NAMESPACES, "ml", c3="all", ALL="services", c4="typo")
+    await create(source, NAMESPACES, "ml", c3="all", ALL="services", c4="typo", c5="enabled")
     await create(source, SERVICE_ACCOUNTS, "runner", c3="enabled")
     expected = [
         ("default/runner", '{"identity":["c3"]}'),
-        ("ml", '{"services":["ALL","c3"],"identity":["c3"]}'),
+        ("ml", '{"services":["ALL","c3"],"identity":["c3"],"pods":["c5"]}'),
     ]
+    if not relay:
+        expected = [("ml", '{"pods":["ALL","c3","c5"]}')]
 
     async with source.running():
         await source.settled()
@@ -40,7 +42,7 @@ async def test_only_a_source_with_a_relay_reports_its_labels_and_repeats_them_in
         source.observer.set_schema_version(8)
         await source.settled()
 
-    assert sorted(reported(source)) == (sorted(2 * expected) if relay else [])
+    assert sorted(reported(source)) == sorted(2 * expected)
 
 
 async def test_a_target_stays_open_until_its_last_labeled_service_is_gone():

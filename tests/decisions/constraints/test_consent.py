@@ -15,6 +15,7 @@ from mcs.projections.ledger import Ledger
 from mcs.query.ask import simulate_submission
 from tests.log_builder import World, excluded, node, proxy
 from tests.planning.histories import RunningPodsWorld
+from tests.support.cycles import activate_schema
 from tests.support.recordings import record
 
 ARGO_STEP = (
@@ -196,3 +197,21 @@ async def test_a_what_if_simulation_waits_for_a_relay_as_long_as_the_scheduler_d
 
     assert len(recording.outcome.runs) == 1
     assert simulate_recording(recording, WhatIfChange()).runs == recording.outcome.runs
+
+
+@pytest.mark.parametrize("relay", [True, False])
+def test_a_source_without_a_relay_restricts_its_targets_and_gives_no_access(relay):
+    world = federation(consent("default", pods=("c3",)), relay=relay)
+    assert "to.multicluster-scheduler/c2=enabled" in str(decide(world, pinned_to="c2"))
+
+    world.capacity("c1", consent("default", pods=("c2", "c3")))
+
+    [placed] = world.cycle()
+    assert (placed.target, access(placed)) == ("c2", (False, False))
+
+
+def test_schema_18_ignores_that_restriction_so_that_its_decisions_can_be_recomputed():
+    world = federation(consent("default", pods=("c3",)))
+    activate_schema(world, 18)
+
+    assert decide(world).target == "c2"

@@ -240,6 +240,17 @@ def test_a_preferred_rule_spreads_replicas_but_never_makes_them_wait(kind):
     assert count_targets(events) == {"c1": 4, "c2": 4, "c3": 1}
 
 
+def test_a_preferred_rule_spreads_over_the_other_zones_if_the_emptiest_zone_is_full():
+    world = World()
+    for name, cores in ("c1", 10), ("c2", 40), ("c3", 10):
+        join(world, name, cores, zones=(name,))
+    world.capacity("c1", node("small", cpu=100, labels={ZONE: "full"}))
+
+    events = create(world, 9, rule(key=ZONE, weight=100))
+
+    assert count_targets(events) == {"c1": 3, "c2": 3, "c3": 3}
+
+
 def test_a_pod_with_affinity_to_other_pods_tries_its_source_first():
     events = create(federation(c1=2), 3, rule("affinity", selector=""))
 

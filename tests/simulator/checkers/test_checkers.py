@@ -4,6 +4,7 @@ import asyncio
 import logging
 
 import pytest
+from msgspec.structs import replace
 
 from mcs.ports import Stream
 from mcs.testing.event_log import MemoryBroker
@@ -94,15 +95,17 @@ def test_the_state_of_a_running_scheduler_is_compared_with_the_replayed_state(cr
     run_virtually(main())
 
 
-def run_with_defect(monkeypatch, where, broken):
+def run_with_defect(monkeypatch, where, broken, plan=PLAN):
     monkeypatch.setattr(where, broken)
-    outcome = run(PLAN)
+    outcome = run(plan)
     return outcome.invariant, outcome.failure
 
 
 def test_i5_scheduler_that_forgets_bookings_is_a_violation(monkeypatch):
     broken = "mcs.decisions.evaluation.evaluator.Evaluator._book_node"
-    invariant, text = run_with_defect(monkeypatch, broken, lambda *_: None)
+    # Many pods wait, so one cycle offers the room of an ended pod to several of them.
+    plan = replace(PLAN, workload=(replace(WORK[0], count=12),))
+    invariant, text = run_with_defect(monkeypatch, broken, lambda *_: None, plan)
 
     assert invariant == "I5", text
 

@@ -21,8 +21,10 @@ from mcs.kubernetes.consent import (
     includes_target,
     list_targets_of_accounts,
     list_targets_of_object,
+    list_targets_of_pods,
     list_targets_of_services,
     list_targets_of_storage,
+    suggest_label_value,
 )
 from mcs.lifecycle.rejections import accepts_delegates
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, STORAGE_LABELS, TARGET_LABELS
@@ -55,14 +57,13 @@ def check_pods(pair: ClusterPair) -> Iterator[ConsentFinding]:
     """Report whether the source lets the namespace's pods go to the target."""
     source = pair.source
     yield check_enabled(pair, source)
-    targets = list_targets_of_services(source.labels)
+    targets = list_targets_of_pods(source.labels)
     if allows_placement(targets, pair.target.name):
         return
     names = ", ".join(sorted(targets))
-    if not source.has_relay:
-        yield report_granted(f"the restriction to {names} is NOT enforced without the relay")
-        return
-    value = OPEN_ALL if list_targets_of_accounts(source.labels) else OPEN_SERVICES
+    value = suggest_label_value(
+        list_targets_of_services(source.labels), list_targets_of_accounts(source.labels)
+    )
     yield report_missing(
         f"the namespace's {TARGET_LABELS} labels allow only {names}",
         pair.format_label_command(source, _format_label(pair, value)),
@@ -133,7 +134,7 @@ def _report_unlabeled_namespace(
     state, text = GrantState.MISSING, f"no {kind} is shared with {pair.target.name}"
     if labeled:
         state, text = GrantState.PARTIAL, f"label on {kind} {format_short_list(labeled)} only"
-    if not list_targets_of_services(pair.source.labels):
+    if not list_targets_of_pods(pair.source.labels):
         text += " (the label below also restricts pods to the labeled targets)"
     command = pair.format_label_command(pair.source, _format_label(pair, value))
     return ConsentFinding(state, text, (command,))

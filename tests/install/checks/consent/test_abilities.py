@@ -69,7 +69,7 @@ DISKS = {"storage_classes": [build(StorageClass, "fast", provisioner="disks")]}
         ("pods", {}, labeled(DENIED), "missing", "c1 (granted): namespace label"),
         ("pods", {"error": "timeout"}, {}, "unknown", "c1: timeout"),
         ("pods", ELSEWHERE, {}, "missing", TO + "c2=all"),
-        ("pods", ELSEWHERE | NO_RELAY, {}, "granted", "NOT enforced"),
+        ("pods", ELSEWHERE | NO_RELAY, {}, "missing", "allow only"),
         ("pods", SHARED, NO_RELAY, "missing", "mcs install two --relay"),
         ("pods", LENT, NO_RELAY, "partial", "runner"),
         ("pods", {}, on_demand(), "granted", "TenancyPolicy"),
