@@ -281,6 +281,13 @@ class ReservationPlanner:
         if not search.is_still_usable(current.nodes):
             plan = search.find_best_plan(current.nodes, stalled)
             return plan and self._build_reservation(proxy, plan, stalls, stalled)
+        return self._review_usable(proxy, current, search)
+
+    def _review_usable(
+        self, proxy: Proxy, current: NodesReserved, search: NodeSearch
+    ) -> NodesReserved | NodesReleased:
+        """Keep, move, renew or pause a reservation whose nodes still suit its holder."""
+        stalls, stalled = current.stalls, current.stalled_nodes
         is_from_this_tick = current.review_at_s == self._compute_review_time_s(proxy, stalls)
         is_large = len(current.nodes) > _MAX_NODES_TO_CHANGE_AT_ONCE
         if is_from_this_tick and is_large:
