@@ -32,7 +32,9 @@ OF_RESERVATIONS = (
     ),
     build_defect(
         "a reservation never stalls",
-        Edit(ReservationPlanner._decide, "if self._now_s < current.review_at_s:", "if True:"),
+        Edit(
+            ReservationPlanner._review_usable, "if self._now_s < current.review_at_s:", "if True:"
+        ),
     ),
     build_defect(
         "a pod with any deadline may use reserved nodes",
