@@ -113,11 +113,11 @@ class NodeChooser:
         self, shape: PodShapeCapacity, constraints: Constraints, cluster: str
     ) -> ClusterFit:
         """Return how many pods fit in a cluster, with the best node and its affinity weight."""
-        fit = self.scores.compute_shape_fit(shape, cluster)
         number = self.scores.columns.numbers.get(cluster) if constraints.preferred else None
         if number is None:
-            return fit
+            return self.scores.compute_shape_fit(shape, cluster)
         preferences = self.scores.get_affinity_weights(constraints)
-        if fit.node and self._weighs_free_nodes:
-            return ClusterFit(fit.total, *preferences.find_best_node(shape, number))
+        if self._weighs_free_nodes and (total := self.scores.count_in_cluster(shape, cluster)) > 0:
+            return ClusterFit(total, *preferences.find_best_node(shape, number))
+        fit = self.scores.compute_shape_fit(shape, cluster)
         return fit._replace(weight=preferences.get_upper_bound(number))

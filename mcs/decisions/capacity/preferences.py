@@ -21,7 +21,7 @@ _MAX_WEIGHT: Final = 1 << 40
 
 
 class PreferenceWeights:
-    """The weights of clusters and nodes for the pods with certain constraints.
+    """The node affinity weights of clusters and nodes for the pods with certain constraints.
 
     The nodes of a cluster are read once, when such a pod first fits there.
 
@@ -68,7 +68,7 @@ class PreferenceWeights:
         return int(self._upper_bounds[cluster])
 
     def compute_weights(self, shape: PodShapeCapacity, replicas: Column) -> Column:
-        """Return the weight of each cluster whose number in `replicas` is not 0."""
+        """Return the node affinity weight of each cluster whose number in `replicas` is not 0."""
         upper_bounds = self.get_upper_bounds(replicas)
         if not self.mixed:
             return upper_bounds
@@ -79,14 +79,13 @@ class PreferenceWeights:
         return weights
 
     def find_best_node(self, shape: PodShapeCapacity, cluster: int) -> tuple[str, int]:
-        """Return the node to book in a cluster where the pod fits, and the weight of that node."""
+        """Return the node to book in a cluster where the pod fits, and its node affinity weight."""
         rows = self._columns.rows[cluster]
         if cluster not in self._node_weights:
             upper_bound = self.get_upper_bound(cluster)
             if cluster not in self.mixed:
                 return shape.find_best_node(cluster), upper_bound
-            data = self._weigh_nodes(rows).tobytes()
-            self._node_weights[cluster] = data, np.frombuffer(data, np.int64)
+            self._cache_node_weights(cluster)
         data, weights = self._node_weights[cluster]
         row = shape.find_preferred_row(rows, data)
         node = self._columns.nodes[row]
@@ -94,14 +93,20 @@ class PreferenceWeights:
         return node.name, int(weights[row - rows.start])
 
     def sort(self, cluster: str, names: Sequence[str]) -> list[str]:
-        """Sort some nodes of a cluster by descending weight, and keep the order of equal nodes."""
+        """Sort nodes of a cluster by descending node affinity weight. The sort is stable."""
         number = self._columns.numbers[cluster]
         if not self.get_upper_bound(number) or number not in self.mixed:
             return list(names)
-        rows = self._columns.rows[number]
-        pairs = zip(self._columns.nodes[rows], self._weigh_nodes(rows).tolist(), strict=True)
+        if number not in self._node_weights:
+            self._cache_node_weights(number)
+        _, column = self._node_weights[number]
+        pairs = zip(self._columns.nodes[self._columns.rows[number]], column.tolist(), strict=True)
         weights = {node.name: weight for node, weight in pairs if node}
         return sorted(names, key=weights.__getitem__, reverse=True)
+
+    def _cache_node_weights(self, cluster: int) -> None:
+        data = self._weigh_nodes(self._columns.rows[cluster]).tobytes()
+        self._node_weights[cluster] = data, np.frombuffer(data, np.int64)
 
     def _weigh_nodes(self, rows: slice) -> Column:
         weights = np.zeros(rows.stop - rows.start, np.int64)

@@ -272,12 +272,17 @@ class ClusterScores:
 
     def compute_shape_fit(self, shape: PodShapeCapacity, cluster: str) -> ClusterFit:
         """Return how many pods of a shape fit in a cluster, and the node for the next pod."""
+        total = self.count_in_cluster(shape, cluster)
+        node = shape.find_best_node(self.columns.numbers[cluster]) if total > 0 else ""
+        return ClusterFit(total, node)
+
+    def count_in_cluster(self, shape: PodShapeCapacity, cluster: str) -> int:
+        """Return how many more pods of a shape fit in a cluster."""
         number = self.columns.numbers.get(cluster)
         if number is None:
-            return ClusterFit(0, "")
+            return 0
         shape.update((number,))
-        total = int(shape.replicas[number])
-        return ClusterFit(total, shape.find_best_node(number) if total > 0 else "")
+        return int(shape.replicas[number])
 
     def count_when_empty(self, shape: PodShapeCapacity, cluster: str) -> int:
         """Return how many pods of a shape would fit in a cluster if nothing else ran there."""

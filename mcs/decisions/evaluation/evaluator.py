@@ -309,13 +309,29 @@ class Evaluator:
             return np.minimum(counts, self.count_allowed(pods))
         return counts
 
+    def count_in_cluster(self, pods: EquivalenceClass, cluster: str, *, grows: bool = False) -> int:
+        """Return how many more of these pods fit on a cluster's nodes."""
+        shape = self.get_shape(self.adapt(pods, cluster), grows=grows)
+        return self._get_chooser(grows=grows).scores.count_in_cluster(shape, cluster)
+
     def compute_class_fit(
-        self, pods: EquivalenceClass, cluster: str, *, grows: bool = False
+        self,
+        pods: EquivalenceClass,
+        cluster: str,
+        *,
+        grows: bool = False,
+        prefers_nodes: bool = True,
     ) -> ClusterFit:
-        """Return how many more of these pods fit on a cluster's nodes, and the best node."""
+        """Return how many more of these pods fit on a cluster's nodes, and the best node.
+
+        If `prefers_nodes` is false, the choice of the node ignores preferred node affinity.
+        """
         adapted = self.adapt(pods, cluster)
         shape = self.get_shape(adapted, grows=grows)
-        return self._get_chooser(grows=grows).compute_fit(shape, adapted.constraints, cluster)
+        chooser = self._get_chooser(grows=grows)
+        if not prefers_nodes:
+            return chooser.scores.compute_shape_fit(shape, cluster)
+        return chooser.compute_fit(shape, adapted.constraints, cluster)
 
     def get_shape(self, adapted: EquivalenceClass, *, grows: bool = False) -> PodShapeCapacity:
         """Return the capacity tracker for a class that was already adapted to a cluster."""

@@ -10,7 +10,6 @@ from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.groups.gang_placement import GangCapacity
 from mcs.decisions.policies.candidates import Column
-from mcs.events.constraints import Constraints
 from mcs.projections.equivalence import EquivalenceClass
 
 
@@ -61,11 +60,11 @@ class FreeGangCapacity:
 
     def count_replicas(self, shape: EquivalenceClass, cluster: str) -> int:
         """Return how many more pods of an equivalence class fit in a cluster."""
-        count = self._evaluator.compute_class_fit(shape, cluster).total
+        count = self._evaluator.count_in_cluster(shape, cluster)
         if shape.key.conflict and count > 0:
             count = min(count, len(self._list_unshared_nodes(shape, cluster)))
         if self._grows:
-            count += self._evaluator.compute_class_fit(shape, cluster, grows=True).total
+            count += self._evaluator.count_in_cluster(shape, cluster, grows=True)
         return count
 
     def choose_cluster(self, shape: EquivalenceClass, clusters: Sequence[str]) -> str:
@@ -82,19 +81,19 @@ class FreeGangCapacity:
 
     def book(self, shape: EquivalenceClass, cluster: str) -> str:
         """Book capacity for one pod in a cluster where it fits, and return the node's name."""
-        evaluator, adapted = self._evaluator, self._evaluator.adapt(shape, cluster)
-        constraints = adapted.constraints if self.prefers_nodes else Constraints()
-        node = evaluator.real.compute_fit(evaluator.get_shape(adapted), constraints, cluster).node
+        evaluator = self._evaluator
+        node = evaluator.compute_class_fit(shape, cluster, prefers_nodes=self.prefers_nodes).node
         if node and shape.key.conflict:
             nodes = self._list_unshared_nodes(shape, cluster)
-            if constraints.preferred:
+            constraints = evaluator.adapt(shape, cluster).constraints
+            if self.prefers_nodes and constraints.preferred:
                 nodes = evaluator.scores.get_affinity_weights(constraints).sort(cluster, nodes)
             node = next(iter(nodes), "")
             self._taken.add((shape.key.conflict, NodeChoice(cluster, node)))
         if not node:
             assert self._grows, "the caller must choose a cluster where the pod fits"
-            node = self._evaluator.compute_class_fit(shape, cluster, grows=True).node
-        self._evaluator.book(shape, NodeChoice(cluster, node), is_joint=True)
+            node = evaluator.compute_class_fit(shape, cluster, grows=True).node
+        evaluator.book(shape, NodeChoice(cluster, node), is_joint=True)
         return node
 
     def cancel_booking(self, shape: EquivalenceClass, cluster: str, node: str) -> None:

@@ -30,7 +30,7 @@ class ClaimedDeviceCounter:
         }
 
     def add_to_usage(self, inventory: Inventory, cluster: str, used: Mapping[str, Column]) -> None:
-        """Change the nodes' usage in `used`, so that each name includes all devices in use."""
+        """Update `used`, so that a device in use counts under each of its resource names."""
         # If a DeviceClass has an `extendedResourceName`, its claims already count under both
         # names. The totals of a node do not reveal that, so look at each pod.
         for node, requests in self._list_requests(inventory, cluster) if self._nodes else ():
