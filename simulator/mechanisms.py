@@ -52,7 +52,7 @@ class MechanismRecorder:
                 self.reached.add(f"a reservation held {'several nodes' if several else 'one node'}")
                 if event.start_by_s:
                     self.reached.add("a reservation had a known start")
-                if event.stalled_nodes:
+                if event.stalls and event.stalled_nodes:
                     self.reached.add("a stalled reservation moved to other nodes")
             elif isinstance(event, NodesReleased):
                 self.reached.add(f"a reservation ended as {event.reason}")

@@ -390,7 +390,7 @@ class NodesReserved(ProxyDecision, tag="nodes.reserved", frozen=True, kw_only=Tr
         start_by_s: The time by which enough pods on the nodes will have reached their deadlines for
             the waiting pod to fit, or 0 if that time is not known.
         stalls: How often the pod's earlier reservations have stalled.
-        stalled_nodes: The nodes of the stalled reservations, as pairs of cluster and name.
+        stalled_nodes: The cluster and name of each node for which the pod has waited in vain.
         position: With fair sharing, the place among all reservations. A lower value comes first.
         is_exempt: Whether the reservation begins although a team with a smaller share is waiting.
         since_s: The time since which the pod has held a reservation without interruption.

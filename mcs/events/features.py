@@ -69,6 +69,7 @@ class SchemaFeatures(NamedTuple):
         placement_consent: A namespace can restrict its targets without opening its Services.
         free_preferred_nodes: A preferred node affinity counts only for nodes with room for the pod.
         lasting_timeouts: A reservation keeps its timeout if it moves but awaits the same pod.
+        abandoned_nodes: A node counts as stalled if a reservation stops awaiting its running pod.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -117,6 +118,7 @@ class SchemaFeatures(NamedTuple):
     placement_consent: Annotated[bool, 19]
     free_preferred_nodes: Annotated[bool, 19]
     lasting_timeouts: Annotated[bool, 19]
+    abandoned_nodes: Annotated[bool, 20]
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

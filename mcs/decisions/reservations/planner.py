@@ -11,7 +11,7 @@ before any pod behind it is placed. The oldest pods therefore choose their nodes
     it would not fit beside long-lived pods              none, or release its nodes
     no later pod can overtake it                         none
     no reservation yet, or its nodes became unusable     reserve the nodes that lack least
-    other nodes now lack less                            move the reservation
+    other nodes now lack less                            move the reservation (see `moves`)
     its known or expected start has become earlier       renew the reservation
     time for a review, and pods have ended on its nodes  renew the reservation
     time for a review, and no pod has ended              try other nodes, or else pause
@@ -55,6 +55,7 @@ from mcs.decisions.reservations.assignment import NodeId
 from mcs.decisions.reservations.backfill import DrainEstimate, estimate_drain
 from mcs.decisions.reservations.demand import Demand
 from mcs.decisions.reservations.known_start import compute_known_start_s
+from mcs.decisions.reservations.moves import MAX_STALLED_NODES, accept_as_progress
 from mcs.decisions.reservations.node_plan import NodePlan
 from mcs.decisions.reservations.node_search import NodeSearch, count_reservable_nodes
 from mcs.decisions.reservations.overtaking import can_be_overtaken
@@ -80,7 +81,6 @@ _SUCCESSORS: Final = 4
 
 _SEARCHES_PER_NAMESPACE: Final = 8
 _MAX_DOUBLINGS: Final = 20
-_MAX_STALLED_NODES: Final = 256
 _MAX_NODES_TO_CHANGE_AT_ONCE: Final = 16
 """The node count above which a reservation changes at most once per tick (see `get_tick_s`).
 
@@ -302,8 +302,8 @@ class ReservationPlanner:
         best = search.find_best_plan(current.nodes, stalled)
         if best is not None and best.is_better_than(present._replace(shortfall=to_beat)):
             move = self._build_reservation(proxy, best, stalls, stalled)
-            if not self._state.features.lasting_timeouts or _is_progress(current, move):
-                return move
+            if accepted := accept_as_progress(self._state, current, move):
+                return accepted
             if self._now_s < current.review_at_s and not is_large:
                 return msgspec.structs.replace(
                     move, shortfall=current.shortfall, review_at_s=current.review_at_s
@@ -333,7 +333,7 @@ class ReservationPlanner:
         self, proxy: Proxy, current: NodesReserved, blocked: Sequence[NodeId], search: NodeSearch
     ) -> NodesReserved | NodesReleased:
         """Move a stalled reservation to nodes that it has not tried yet, or else pause it."""
-        stalled = tuple(dict.fromkeys((*blocked, *current.stalled_nodes)))[:_MAX_STALLED_NODES]
+        stalled = tuple(dict.fromkeys((*blocked, *current.stalled_nodes)))[:MAX_STALLED_NODES]
         plan = search.find_best_plan(current.nodes, stalled)
         stalls = current.stalls + 1
         has_alternative = bool(blocked) and plan is not None and not plan.stalled_count
@@ -468,17 +468,6 @@ class ReservationPlanner:
             if row is not None and name not in names:
                 self._taken_rows.append(row)
             names.add(name)
-
-
-def _is_progress(current: NodesReserved, move: NodesReserved) -> bool:
-    """Return whether a move to other nodes may restart the timeout of a reservation.
-
-    While a gang awaits an old pod on one node, short pods backfill its other nodes. Unreserved
-    nodes are then often emptier. If each such move restarted the timeout, the gang would wait
-    forever for a pod that never ends.
-    """
-    awaits_same_pod = move.awaited is not None and move.awaited == current.awaited
-    return not awaits_same_pod or move.shortfall < current.shortfall
 
 
 def _build_loss_of_nodes(event: NodesReserved) -> NodesReleased:

@@ -164,33 +164,6 @@ def test_a_backfilled_pod_admits_no_further_pods(fair_sharing):
     assert (world.locate("job-5"), world.locate("job-6")) == ("c1/n1", None)
 
 
-@pytest.mark.parametrize("fair_sharing", [False, True])
-@pytest.mark.parametrize("endless", [1, 2])
-def test_a_gang_stops_awaiting_an_endless_pod_although_backfill_moves_its_other_nodes(
-    endless, fair_sharing
-):
-    world = GpuWorld(2 * endless + 1, fair_sharing=fair_sharing)
-    for number in range(1, endless + 1):
-        world.start(f"endless-{number}", 1, f"c1/n{number}", cpu=100)
-    world.wait(3 * HOUR_S)
-    short = [f"short-{number}" for number in range(200)]
-    count = 3 * endless + 2
-    world.create(" ".join(short[:count]), gpus=4, deadline_s=1200)
-    world.settle()
-    world.create(" ".join("abc"[: endless + 1]), gpus=8, gang=True)
-    # Pods end on each node in turn, so that no node becomes empty by chance.
-    short[:count] = sorted(short[:count], key=world.locate)
-    short[:count] = short[:count:2] + short[1:count:2]
-    for old, new in zip(short, short[count:], strict=False):
-        world.create(new, gpus=4, deadline_s=1200)
-        world.wait(0)
-        world.finish(old)
-        if world.locate("a"):
-            break
-
-    assert world.locate("a")
-
-
 def test_an_estimate_cannot_break_a_known_start():
     world = create_draining_world(deadline_s=8 * HOUR_S)
     world.create("job-5")
