@@ -69,7 +69,7 @@ class SchemaFeatures(NamedTuple):
         placement_consent: A namespace can restrict its targets without opening its Services.
         free_preferred_nodes: A preferred node affinity counts only for nodes with room for the pod.
         lasting_timeouts: A reservation keeps its timeout if it moves but awaits the same pod.
-        abandoned_nodes: A node counts as stalled if a reservation stops awaiting its running pod.
+        abandoned_nodes: A reservation avoids a node that it left while the awaited pod still ran.
     """
 
     delayed_delegates: Annotated[bool, 2]

@@ -152,7 +152,7 @@ class ReplicaCounter:
         return int(rows.start) + int(self.compute_node_sort_keys(rows).argmax())
 
     def find_preferred_row(self, rows: slice, weights: bytes, *, is_packed: bool) -> int:
-        """Return the row of the node with the highest affinity weight on which the pod fits.
+        """Among the nodes with room for the pod, return the row of the most preferred node.
 
         `weights` holds one int64 per row, and the higher key breaks ties. The pod must fit.
         """
@@ -287,7 +287,7 @@ class CompiledReplicaCounter(ReplicaCounter):
         return row
 
     def find_preferred_row(self, rows: slice, weights: bytes, *, is_packed: bool) -> int:
-        """Return the row of the node with the highest affinity weight on which the pod fits."""
+        """Among the nodes with room for the pod, return the row of the most preferred node."""
         row: int = self._library.preferred(self._address, rows.start, rows.stop, weights, is_packed)
         return row
 

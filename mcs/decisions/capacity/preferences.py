@@ -21,9 +21,9 @@ _MAX_WEIGHT: Final = 1 << 40
 
 
 class PreferenceWeights:
-    """The node affinity weights of clusters and nodes for the pods with certain constraints.
+    """The weights that a pod's preferred node affinity gives to each cluster and node.
 
-    The nodes of a cluster are read once, when such a pod first fits there.
+    The nodes of a cluster are read once, when a pod with that affinity first fits there.
 
     Args:
         columns: The capacity of all nodes.
@@ -79,7 +79,7 @@ class PreferenceWeights:
         return weights
 
     def find_best_node(self, shape: PodShapeCapacity, cluster: int) -> tuple[str, int]:
-        """Return the node to book in a cluster where the pod fits, and its node affinity weight."""
+        """Return a cluster's best node and that node's affinity weight. The pod must fit there."""
         rows = self._columns.rows[cluster]
         if cluster not in self._node_weights:
             upper_bound = self.get_upper_bound(cluster)

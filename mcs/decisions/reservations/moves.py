@@ -6,7 +6,7 @@ restarted the timeout, the holder would keep waiting for a pod that never ends.
 
 A move therefore restarts the timeout only after progress that cannot repeat forever:
 
-- The new nodes lack less than the reserved nodes did when the timeout began.
+- Less capacity is missing on the new nodes than on the reserved nodes when the timeout began.
 - The awaited pod has ended.
 - The reservation leaves the awaited pod's node for the first time. That node then counts as
   stalled, so the reservation prefers other nodes from now on.
@@ -29,7 +29,12 @@ MAX_STALLED_NODES: Final = 256
 def accept_as_progress(
     state: State, current: NodesReserved, move: NodesReserved
 ) -> NodesReserved | None:
-    """Return the move to record if it may restart the timeout of `current`, or else None."""
+    """Decide whether a move to other nodes may restart the timeout of a reservation.
+
+    Returns:
+        None if the timeout must not restart. Otherwise, the event to record. That event is `move`,
+        possibly with the awaited pod's node added to `stalled_nodes`.
+    """
     if not state.features.lasting_timeouts or move.shortfall < current.shortfall:
         return move
     if move.awaited is not None and move.awaited == current.awaited:

@@ -1,4 +1,4 @@
-"""A reservation stops waiting for endless pods, although backfilled pods keep moving it."""
+"""Large pods eventually start, even if backfill keeps moving their reservation between nodes."""
 
 import pytest
 
