@@ -16,13 +16,15 @@ from mcs.relay.alias_listeners import AliasListeners
 from mcs.relay.context import RelayContext, RelayController
 from mcs.relay.dead_replicas import ReplicaMonitor, end_sessions_of_dead_peers
 from mcs.relay.delegate_ports import DelegatePortServer
+from mcs.relay.pods import PodIdentity
 from mcs.relay.service_connections import ServiceConnector
 from mcs.relay.stand_ins import StandInListener
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.settings import RELAY, SOURCE, TARGET
 
-# Nodes keep sending new connections to a terminating pod until kube-proxy has seen the deletion.
-ENDPOINT_REMOVAL_S: Final = 2.0
+# Nodes keep sending new connections to a terminating pod until kube-proxy has updated its rules.
+# On GKE, it does that at most every ten seconds, and a busy node adds a few more.
+ENDPOINT_REMOVAL_S: Final = 15.0
 # A relay stops this long before its grace period ends, so that it can still notify its peers.
 SHUTDOWN_S: Final = 5.0
 DRAIN_CHECK_S: Final = 0.25
@@ -78,13 +80,15 @@ class Relay:
         context = self._context
         if not self._is_serving:
             return
+        context.tunnels.stop_accepting()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(context.settings.drain_s):
-                await context.clock.sleep(ENDPOINT_REMOVAL_S)
+                if self._find_own_pod() is not None:
+                    await context.clock.sleep(ENDPOINT_REMOVAL_S)
                 await self._wait_for_connections()
             return
         # The signal can arrive before the watch shows the deletion, so read the deadline only now.
-        pod = context.pods.find_by_name(context.settings.namespace, context.pod_name)
+        pod = self._find_own_pod()
         if pod is None or pod.deadline_s is None:
             return
         if (left_s := pod.deadline_s - SHUTDOWN_S - context.clock.now()) >= 1:
@@ -92,6 +96,10 @@ class Relay:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(left_s):
                     await self._wait_for_connections()
+
+    def _find_own_pod(self) -> PodIdentity | None:
+        context = self._context
+        return context.pods.find_by_name(context.settings.namespace, context.pod_name)
 
     async def _wait_for_connections(self) -> None:
         context = self._context

@@ -243,9 +243,13 @@ class Tunnels:
                 await stop_handshakes()
             await asyncio.get_running_loop().create_future()
 
+    def stop_accepting(self) -> None:
+        """Redirect new connections from other clusters to the other replicas."""
+        self._draining.set()
+
     async def drain(self) -> None:
         """Accept no new connections from other clusters, and wait until all connections end."""
-        self._draining.set()
+        self.stop_accepting()
         budgets = self._budgets.values()
         while (
             self._opening_count

@@ -45,6 +45,12 @@ async def run_relay(peers, controllers, **settings):
         await asyncio.wait({running})
 
 
+async def create_relay_pod(cluster):
+    spec = {"nodeName": "n", "containers": [{"name": "main", "image": "a"}]}
+    await cluster.create(PODS, {"metadata": {"name": "relay"}, "spec": spec}, namespace="default")
+    await asyncio.sleep(1)
+
+
 async def test_a_relay_accepts_no_connection_before_the_caches_of_its_controllers_are_filled():
     synced = asyncio.Event()
 
@@ -84,7 +90,7 @@ async def test_a_relay_runs_only_the_controllers_for_the_roles_of_its_cluster():
 
 @pytest.mark.parametrize(
     ("grace_s", "closes_after_s", "drained_after_s"),
-    [(None, 10, 10), (None, 60, 25), (30, 60, 25), (600, 60, 60), (600, 900, 595)],
+    [(None, 20, 20), (None, 60, 25), (30, 60, 25), (600, 60, 60), (600, 900, 595)],
 )
 async def test_a_stopping_relay_waits_a_limited_time_for_open_connections(
     grace_s, closes_after_s, drained_after_s
@@ -101,10 +107,7 @@ async def test_a_stopping_relay_waits_a_limited_time_for_open_connections(
     ):
         client = await peers.start("c2").open("c1", "test", b"")
         [(cluster, [server])] = accepted
-        spec = {"nodeName": "n", "containers": [{"name": "main", "image": "a"}]}
-        await cluster.create(
-            PODS, {"metadata": {"name": "relay"}, "spec": spec}, namespace="default"
-        )
+        await create_relay_pod(cluster)
         if grace_s:
             await cluster.delete(PODS, "relay", namespace="default", grace_s=grace_s)
         started_s = peers.clock.monotonic()
@@ -118,3 +121,26 @@ async def test_a_stopping_relay_waits_a_limited_time_for_open_connections(
         await draining
 
         assert peers.clock.monotonic() - started_s == pytest.approx(drained_after_s, abs=1)
+
+
+async def test_an_idle_relay_serves_local_clients_until_the_nodes_have_removed_its_endpoint():
+    contexts = []
+
+    async def controller(context):
+        contexts.append(context)
+        await asyncio.Event().wait()
+
+    async with (
+        Peers() as peers,
+        run_relay(peers, [(TARGET, controller)], namespace="default") as relay,
+    ):
+        [context], other = contexts, peers.start("c2")
+        await create_relay_pod(context.cluster)
+        draining = asyncio.create_task(relay.drain())
+        await asyncio.sleep(12)
+
+        assert not draining.done()
+        await context.tunnels.probe("c2")
+        with pytest.raises(NoAnswer):
+            await other.probe("c1")
+        await asyncio.wait_for(draining, 5)
