@@ -29,6 +29,7 @@ def kube_proxy(plane: ControlPlane) -> Process:
     assert plane.machine is not None, "kube-proxy needs a cluster with a real kubelet (`node=…`)"
     address = f"{plane.address}:{_HEALTH_PORT}"
     health = Api(f"http://{address}", plane.folder / "ca.crt")
+    platform_flags = plane.options.imitation.flags.get("kube-proxy", {})
     return Process(
         "kube-proxy",
         [
@@ -37,6 +38,7 @@ def kube_proxy(plane: ControlPlane) -> Process:
             *_KEEP_HOST_SETTINGS,
             *(f"--kubeconfig={plane.kubeconfig}", f"--hostname-override={plane.name}-node"),
             *(f"--healthz-bind-address={address}", "--proxy-mode=iptables"),
+            *(f"--{name}={value}" for name, value in platform_flags.items()),
         ],
         log=plane.folder / "kube-proxy.log",
         ready=lambda: health.answers("/livez"),

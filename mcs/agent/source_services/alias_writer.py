@@ -10,9 +10,10 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.deployment.workloads import build_app_labels
-from mcs.errors import AlreadyExists, Conflict, Forbidden, Invalid, NotFound
+from mcs.errors import AlreadyExists, ClusterError, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import SERVICES, Service
+from mcs.kubernetes.platforms import Platform
 from mcs.names import ALIAS_PORTS, RELAY_APP
 from mcs.networking.alias_services import (
     DNS_SERVER,
@@ -32,11 +33,15 @@ from mcs.networking.open_services import (
     BackendSlice,
     OpenService,
 )
+from mcs.runtime.platforms import read_platform
+from mcs.runtime.retry import retry
 
 # The time that nodes get to route a new alias Service after its endpoints have appeared. By
 # default, kube-proxy updates its rules at most once per second. A connection that starts before the
 # update keeps its untranslated destination, and hangs until it times out.
 SETTLE_S: Final = 2.0
+# On GKE, kube-proxy updates its rules at most every ten seconds.
+GKE_SETTLE_S: Final = 12.0
 
 
 class AliasWriter:
@@ -52,6 +57,7 @@ class AliasWriter:
         self._clock = context.clock
         self._keys = context.keys
         self._namespace = context.settings.lease.namespace
+        self._retry_s = context.settings.retry_s
         self._api_server_address = ""
         # The names of the aliases that use each relay port. A port has several users only if a
         # former leader's request has taken effect late.
@@ -61,6 +67,19 @@ class AliasWriter:
         self._ports = itertools.cycle(ALIAS_PORTS)
         # For each alias and each of its slices, since when each port has had a ready endpoint.
         self._routed_since_s: dict[str, dict[str, dict[int, float]]] = {}
+        self._settle_s = SETTLE_S
+
+    async def adapt_to_platform(self) -> None:
+        """Find out how long the nodes of this cluster need to route a new alias."""
+        platform = await retry(
+            partial(read_platform, self._cluster),
+            self._clock,
+            on=ClusterError,
+            what="cannot detect the platform yet",
+            wait_s=self._retry_s,
+        )
+        if platform is Platform.GKE:
+            self._settle_s = GKE_SETTLE_S
 
     def on_service(self, before: Service | None, after: Service | None) -> None:
         """Update the cache after a change of any Service in this cluster."""
@@ -100,7 +119,7 @@ class AliasWriter:
         alias = self.get(source, service)
         if alias is None or sorted(alias.relay_ports) != service.tcp_ports:
             return ""
-        settled_s = self._clock.monotonic() - SETTLE_S
+        settled_s = self._clock.monotonic() - self._settle_s
         routed = {
             port
             for ports in self._routed_since_s.get(alias.name, {}).values()
@@ -121,7 +140,7 @@ class AliasWriter:
 
     def get_settling_s(self) -> float | None:
         """Return the time until the next alias counts as routed, or None if none is settling."""
-        settled_s = self._clock.monotonic() - SETTLE_S
+        settled_s = self._clock.monotonic() - self._settle_s
         left_s = (
             since_s - settled_s
             for slices in self._routed_since_s.values()

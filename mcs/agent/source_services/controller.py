@@ -81,7 +81,7 @@ class ServiceDelay(NamedTuple):
     """The reason why a delegate cannot get its Services yet.
 
     Attributes:
-        problem: The text to show to the user if the delay persists.
+        problem: The text to show to the user if the delay persists, or "" to show nothing.
         is_notified: Whether the subscriber is called when the delay ends.
     """
 
@@ -139,6 +139,7 @@ class SourceServiceController:
             caches = self._services, self._slices, self._names.quota, self._zones.stored
             for cache in (*caches, *self._access.caches):
                 tasks.create_task(cache.run())
+            await self._aliases.adapt_to_platform()
             for cache in (*caches, *self._access.caches):
                 await cache.synced.wait()
             self._is_synced = True
@@ -177,7 +178,9 @@ class SourceServiceController:
         addresses = self._get_addresses(state, waiting, waiting.selection)
         if addresses is None:
             problem = f"no relay is ready in cluster {placement.target}. Run `mcs check` there"
-            return ServiceDelay(problem, is_notified=False)
+            # An alias starts to settle only when a relay is ready, so that wait is no problem.
+            is_settling = self._aliases.get_settling_s() is not None
+            return ServiceDelay("" if is_settling else problem, is_notified=False)
         if addresses:
             aliases = (make_alias_name(source, name) for name in addresses)
             annotations[keys.service_aliases_annotation] = ",".join(aliases)

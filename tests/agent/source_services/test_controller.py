@@ -8,6 +8,7 @@ from mcs.agent.source_services import plan
 from mcs.agent.source_services.alias_writer import SETTLE_S
 from mcs.agent.source_services.controller import IDLE_POLL_S, LINGER_S, POLL_S
 from mcs.errors import Forbidden
+from mcs.events.observations import DelegateDelayed
 from mcs.kubernetes.kinds import PODS, SERVICES
 from mcs.networking.alias_services import DNS_SERVER
 from mcs.networking.dns_zones import ZONE_CONFIG_MAPS
@@ -95,6 +96,18 @@ async def test_a_later_service_resolves_only_once_the_nodes_route_its_alias():
         await asyncio.sleep(SETTLE_S + 0.5)
 
         assert (await pair.get_zone()).addresses.keys() == {"db.data"}
+
+
+async def test_on_gke_a_delegate_waits_for_the_slower_kube_proxy_without_a_warning(monkeypatch):
+    monkeypatch.setattr("mcs.testing.api_server.cluster.VERSION", "v1.34.1-gke.1000")
+    async with Clusters().running() as pair:
+        await pair.serve()
+        placed = await pair.place()
+        await asyncio.sleep(11)
+
+        assert await pair.target.pod(placed.delegate) is None
+        await eventually(lambda: pair.target.pod(placed.delegate), timeout_s=3)
+        assert not pair.target.published(DelegateDelayed)
 
 
 async def test_a_new_agent_and_an_unready_relay_remove_no_address_from_the_zone():

@@ -49,6 +49,8 @@ PLATFORMS = {
     ),
     "GKE": Imitation(
         version_suffix="-gke.1000",
+        # https://github.com/kubernetes/kubernetes (cluster/gce/gci/configure-helper.sh)
+        flags={"kube-proxy": {"iptables-min-sync-period": "10s", "iptables-sync-period": "1m"}},
         configurations={"admission-control-config-file": _GKE_ADMISSION},
         controllers=(network_plugins.CALICO,),
     ),
