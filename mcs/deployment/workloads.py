@@ -37,6 +37,9 @@ RESTRICTED_CONTAINER_CONTEXT: Final[Json] = {
     "capabilities": {"drop": ["ALL"]},
 }
 """The container security context that the Pod Security level `restricted` requires."""
+# The API server keeps calling the webhook of a terminating agent until kube-proxy has updated its
+# rules, and refuses an elected pod if that call fails.
+_WAIT_FOR_ENDPOINT_REMOVAL: Final = {"preStop": {"sleep": {"seconds": 5}}}
 _POD_IP_VARIABLE: Final[Json] = {
     "name": "MCS_NODE_ADDRESS",
     "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}},
@@ -163,6 +166,7 @@ def _build_container(
         ],
         **({"envFrom": [proxy]} if settings.proxy_secret and settings.nats else {}),
         "ports": ports,
+        **({"lifecycle": _WAIT_FOR_ENDPOINT_REMOVAL} if command == "agent" else {}),
         # On a busy node, for example after a reboot, the process can take minutes to start and
         # seconds to respond to a probe.
         "startupProbe": _build_probe("/healthz", every_s=1, failures=180),

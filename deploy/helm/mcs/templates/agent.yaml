@@ -177,6 +177,10 @@ spec:
           containerPort: 9443
         - name: kubelet
           containerPort: 10250
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 5
         startupProbe:
           httpGet:
             path: /healthz
