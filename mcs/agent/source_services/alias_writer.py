@@ -32,6 +32,7 @@ from mcs.networking.open_services import (
     API_SERVER,
     BackendSlice,
     OpenService,
+    ServiceName,
 )
 from mcs.runtime.platforms import read_platform
 from mcs.runtime.retry import retry
@@ -113,6 +114,10 @@ class AliasWriter:
     def get(self, source: str, service: OpenService) -> AliasService | None:
         """Return the alias of a source's Service, if the alias exists."""
         return self.aliases[source].get(make_alias_name(source, service.key))
+
+    def has_ready_relay(self, source: str, service: ServiceName) -> bool:
+        """Return whether the alias of a Service has a ready endpoint, even a very new one."""
+        return make_alias_name(source, service) in self._routed_since_s
 
     def get_routed_address(self, source: str, service: OpenService) -> str:
         """Return the cluster IP of a Service's alias, or "" if connections to it would fail."""

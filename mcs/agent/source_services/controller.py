@@ -178,8 +178,7 @@ class SourceServiceController:
         addresses = self._get_addresses(state, waiting, waiting.selection)
         if addresses is None:
             problem = f"no relay is ready in cluster {placement.target}. Run `mcs check` there"
-            # An alias starts to settle only when a relay is ready, so that wait is no problem.
-            is_settling = self._aliases.get_settling_s() is not None
+            is_settling = all(self._aliases.has_ready_relay(source, key) for key in waiting.awaited)
             return ServiceDelay("" if is_settling else problem, is_notified=False)
         if addresses:
             aliases = (make_alias_name(source, name) for name in addresses)
