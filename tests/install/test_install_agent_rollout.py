@@ -10,6 +10,7 @@ from tests.install.installed_relays import INSTALL
 from tests.install.recorded_settings import succeed
 from tools.cluster.commands import Options
 from tools.cluster.fresh_clusters import FreshClusters
+from tools.polling import eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("containerd", "coredns")]
 
@@ -31,14 +32,15 @@ async def test_elected_pods_are_admitted_while_the_agents_are_replaced(clusters)
     source = clusters.planes["c1"]
     pod = build_pod("admitted", build_server("admitted"))
 
-    async def list_agents():
+    async def admit_and_list_agents():
+        admitted = await source.api.create("/api/v1/namespaces/default/pods?dryRun=All", pod)
+        assert is_spec_routed_to_mcs(admitted["spec"])
         return {agent["metadata"]["uid"] for agent in await source.api.items(AGENTS)}
 
     # The API server reuses its connection to one agent, so a single rollout can pass by chance.
     for _ in range(4):
-        old_agents = await list_agents()
+        old_agents = await admit_and_list_agents()
         await source.kubectl("-n=mcs-system", "rollout", "restart", "deployment/mcs-agent")
-        while old_agents & await list_agents():
-            admitted = await source.api.create("/api/v1/namespaces/default/pods?dryRun=All", pod)
-            assert is_spec_routed_to_mcs(admitted["spec"])
-            await asyncio.sleep(0.05)
+        await eventually(
+            admit_and_list_agents, accept=old_agents.isdisjoint, timeout_s=180, interval_s=0.05
+        )
