@@ -15,7 +15,7 @@ from tools.polling import eventually
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("containerd", "coredns")]
 
 AGENTS = "/api/v1/namespaces/mcs-system/pods?labelSelector=app.kubernetes.io/name%3Dmcs-agent"
-# This is the default of Kubernetes. The API server then calls webhooks at their Service's IP.
+# By default, an API server calls a webhook at its Service's IP, and so depends on kube-proxy.
 THROUGH_KUBE_PROXY = Options(flags={"apiserver": {"enable-aggregator-routing": "false"}})
 
 

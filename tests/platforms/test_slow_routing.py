@@ -39,7 +39,7 @@ async def test_the_first_request_of_the_first_remote_pod_succeeds(clusters):
     source = clusters.planes["c1"]
     await source.apply([build_service("local"), build_pod("local", build_server("local", {}))])
     await source.kubectl("wait", "pod/local", "--for=condition=Ready", "--timeout=2m")
-    # Let the source route the Service, so that only the target can make the request fail.
+    # Wait for the source's kube-proxy, because this test is about the delay in the target.
     await asyncio.sleep(15)
     client = build_server("first")
     script = "echo $(timeout 30 wget -qO- http://$LOCAL_SERVICE_HOST 2>&1); sleep 3600"

@@ -71,7 +71,7 @@ class AliasWriter:
         self._settle_s = SETTLE_S
 
     async def adapt_to_platform(self) -> None:
-        """Find out how long the nodes of this cluster need to route a new alias."""
+        """Choose how long to wait for kube-proxy, which is slower on GKE."""
         platform = await retry(
             partial(read_platform, self._cluster),
             self._clock,
@@ -116,7 +116,7 @@ class AliasWriter:
         return self.aliases[source].get(make_alias_name(source, service.key))
 
     def has_ready_relay(self, source: str, service: ServiceName) -> bool:
-        """Return whether the alias of a Service has a ready endpoint, even a very new one."""
+        """Return whether a Service's alias has a ready endpoint. kube-proxy may not use it yet."""
         return make_alias_name(source, service) in self._routed_since_s
 
     def get_routed_address(self, source: str, service: OpenService) -> str:
