@@ -37,10 +37,15 @@ _ADDRESSES_PER_MACHINE = 256
 _PROGRAMS = ("ip", "iptables", "mount", "nsenter", "setpriv", "unshare")
 
 # This script is PID 1 of the machine. $0 is the machine's folder, and $1 is the Service IP.
+# The paths of the kubelet's device plugin socket and of the CNI cache cannot be configured. Each
+# machine mounts its own folders there, because a kubelet exits if another one has bound the socket.
 _INIT_SCRIPT = """
 set -e
 mount --make-rshared /
-mount -t tmpfs tmpfs /run
+for path in /run /var/lib/kubelet /var/lib/cni; do
+  mkdir -p "$path"
+  mount -t tmpfs tmpfs "$path"
+done
 mount --bind "$0/log" /var/log
 ip link set lo up
 ip address add "$1" dev lo

@@ -60,6 +60,16 @@ async def test_any_image_starts_in_a_real_container():
         assert "it works" in await plane.kubectl("exec", "web", "--", "cat", "/index.html")
 
 
+@pytest.mark.parametrize("folder", ["/var/lib/kubelet", "/var/lib/cni", "/run"])
+async def test_each_machine_has_its_own_folders_for_node_state(folder):
+    async with Machine("first") as first, Machine("second") as second:
+        path = Path(folder, first.cgroup)
+        await asyncio.to_thread(subprocess.run, [*first.enter, "mkdir", "-p", path], check=True)
+
+        roots = [first.root, second.root, Path("/")]
+        assert [root for root in roots if (root / path.relative_to("/")).exists()] == [first.root]
+
+
 def test_a_partitioned_machine_stays_reachable_from_the_test_process():
     machine = Machine("cut")
     asyncio.run(machine.start())
