@@ -112,11 +112,29 @@ def clusters(federation):
                 plane.kubectl, "logs", "talk", "-c=main", f"-n={NAMESPACE}"
             )
             await eventually(read_log, accept=lambda text: "oops" in text)
-            await plane.api.wait(f"{PODS}/again", restarted)
             await plane.api.wait(f"{PODS}/ended", lambda pod: pod["status"]["phase"] == "Failed")
+        target, source = planes
+        await wait_for_previous_log(target, {}, target, "again")
+        await wait_for_previous_log(source, ELECTED, target, "source-shapes-again")
 
     asyncio.run(prepare())
     return [Kubectl(plane) for plane in planes]
+
+
+async def wait_for_previous_log(plane, annotations, target, name_in_target):
+    """Wait until the pod `again` has restarted, and the target has the log of its first container.
+
+    If the kubelet collects garbage between creating and starting the second container, it removes
+    the first one. The pod is then created again.
+    """
+    for _ in range(3):
+        await plane.api.wait(f"{PODS}/again", restarted)
+        log = await target.kubectl("logs", name_in_target, "--previous", f"-n={NAMESPACE}")
+        if log == "first\n":
+            return
+        await plane.kubectl("delete", "pod", "again", f"-n={NAMESPACE}")
+        await plane.api.create(PODS, manifest("again", SPECS["again"], annotations))
+    pytest.fail(f"the target has no previous log for {name_in_target}: {log}")
 
 
 def manifest(name, spec, annotations):
