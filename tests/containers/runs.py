@@ -53,6 +53,10 @@ class Run:
         self.pod = await self.plane.api.get(f"/api/v1/namespaces/{self.namespace}/pods/{name}")
         for own in ("managedFields", "resourceVersion"):
             self.pod["metadata"].pop(own, None)
+        # This field varies even between plain pods that have ended. The kubelet reads it from the
+        # pod's cgroup if its copy of the pod is still Running, and otherwise from the spec.
+        if self.pod["status"].get("phase") in views.ENDED:
+            self.pod["status"].pop("resources", None)
 
     @property
     def shown(self):
