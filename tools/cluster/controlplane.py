@@ -225,6 +225,7 @@ class ControlPlane(ManagedResource):
         never renews it. Kubernetes evicts the pods of an unresponsive node only if another node is
         healthy.
         """
+        await self._wait_for_lease(node_name)
         lease = {
             "holderIdentity": _SILENCED_HOLDER,
             "leaseDurationSeconds": 10**6,
@@ -239,7 +240,12 @@ class ControlPlane(ManagedResource):
 
         KWOK notices the change within a quarter of the Lease duration.
         """
+        await self._wait_for_lease(node_name)
         await self.api.delete(f"{_LEASES_PATH}/{node_name}")
+
+    async def _wait_for_lease(self, node_name: str) -> None:
+        """Wait until the node has a Lease. KWOK recreates it after `revive` and after a restart."""
+        await self.api.wait(f"{_LEASES_PATH}/{node_name}", lambda _: True)
 
     async def _start_node(self, machine: Machine, options: NodeOptions, binary: Path) -> None:
         """Start a real kubelet, and wait until pods can be scheduled on its node."""
@@ -268,12 +274,14 @@ class ControlPlane(ManagedResource):
 
     async def _delete_stale_leases(self) -> None:
         """Delete the node Leases of a killed KWOK, or its successor would wait for their expiry."""
-        for item in await self.api.items("/api/v1/nodes"):
-            if not KWOK_ANNOTATION.items() <= item["metadata"].get("annotations", {}).items():
-                continue
-            name = item["metadata"]["name"]
-            lease = await self.api.get(f"{_LEASES_PATH}/{name}")
-            if lease["spec"].get("holderIdentity") != _SILENCED_HOLDER:
+        kwok_nodes = {
+            node["metadata"]["name"]
+            for node in await self.api.items("/api/v1/nodes")
+            if KWOK_ANNOTATION.items() <= node["metadata"].get("annotations", {}).items()
+        }
+        for lease in await self.api.items(_LEASES_PATH):
+            name = lease["metadata"]["name"]
+            if name in kwok_nodes and lease["spec"].get("holderIdentity") != _SILENCED_HOLDER:
                 await self.revive(name)
 
     def _write_credentials(self, ports: Mapping[str, int]) -> None:

@@ -16,6 +16,7 @@ from tools.polling import eventually
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 PODS = "/api/v1/namespaces/default/pods"
+LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 # Controllers reconnect to a restarted API server with exponential back-off.
 RECOVERY_TIMEOUT_S = 90.0
 # An unresponsive node is detected after the grace period, and at most one node is tainted every
@@ -173,6 +174,23 @@ async def test_pods_of_an_unresponsive_node_are_evicted():
         await plane.api.wait(f"/api/v1/nodes/{dying}", is_untainted, RECOVERY_TIMEOUT_S)
         await plane.api.create(PODS, pod("next", nodeName=dying))
         await plane.api.wait_pod("next", "Running")
+
+
+@pytest.mark.parametrize("in_between", ["nothing", "revive again", "restart KWOK"])
+async def test_a_node_can_be_silenced_right_after_it_was_revived(in_between):
+    async with ControlPlane("revived") as plane:
+        (node,) = await plane.add_nodes(1)
+        await plane.revive(node)
+        if in_between == "revive again":
+            await plane.revive(node)
+        elif in_between == "restart KWOK":
+            plane.processes["kwok"].kill()
+            await plane.processes["kwok"].start()
+
+        await plane.silence(node)
+
+        lease = await plane.api.get(f"{LEASES}/{node}")
+        assert lease["spec"]["holderIdentity"] == "silenced"
 
 
 async def test_kwok_starts_and_ends_pods_after_a_restart():
