@@ -53,10 +53,7 @@ class Run:
         self.pod = await self.plane.api.get(f"/api/v1/namespaces/{self.namespace}/pods/{name}")
         for own in ("managedFields", "resourceVersion"):
             self.pod["metadata"].pop(own, None)
-        # This field varies even between plain pods that have ended. The kubelet reads it from the
-        # pod's cgroup if its copy of the pod is still Running, and otherwise from the spec.
-        if self.pod["status"].get("phase") in views.ENDED:
-            self.pod["status"].pop("resources", None)
+        _drop_varying_resources(self.pod["status"])
 
     @property
     def shown(self):
@@ -83,6 +80,18 @@ class Run:
         """Return the names and ids that necessarily differ between two runs of the same pod."""
         uid, cluster = self.pod["metadata"]["uid"], f"of-{self.plane.name}"
         return {uid: "UID", cluster: "of-CLUSTER", self.namespace: NAMESPACE}
+
+
+def _drop_varying_resources(status):
+    """Reduce `status.resources` to the memory request if the pod has run and ended.
+
+    The other values vary even between plain pods. The kubelet reads them from the pod's cgroup if
+    its copy of the pod is still Running, and otherwise from the spec.
+    """
+    has_run = any("containerID" in each for each in status.get("containerStatuses", ()))
+    if has_run and status["phase"] in views.ENDED and "resources" in status:
+        memory = status["resources"].get("requests", {}).get("memory")
+        status["resources"] = {"requests": {"memory": memory}}
 
 
 async def all_runs(federation, names):
