@@ -16,6 +16,7 @@ import termios
 
 import pytest
 
+from mcs.names import PodKey, format_delegate_name
 from tests.containers.pods import NAMESPACE
 from tests.containers.recipes import allow_exec
 from tests.containers.runs import ELECTED, LIMIT_S, PODS
@@ -115,17 +116,18 @@ def clusters(federation):
             await plane.api.wait(f"{PODS}/ended", lambda pod: pod["status"]["phase"] == "Failed")
         target, source = planes
         await wait_for_previous_log(target, {}, target, "again")
-        await wait_for_previous_log(source, ELECTED, target, "source-shapes-again")
+        delegate = format_delegate_name("source", PodKey(NAMESPACE, "again"))
+        await wait_for_previous_log(source, ELECTED, target, delegate)
 
     asyncio.run(prepare())
     return [Kubectl(plane) for plane in planes]
 
 
 async def wait_for_previous_log(plane, annotations, target, name_in_target):
-    """Wait until the pod `again` has restarted, and the target has the log of its first container.
+    """Wait until the pod `again` has restarted, and the target has its log from before the restart.
 
-    If the kubelet collects garbage between creating and starting the second container, it removes
-    the first one. The pod is then created again.
+    If the kubelet collects garbage during the restart, it removes that log. This function then
+    creates the pod again.
     """
     for _ in range(3):
         await plane.api.wait(f"{PODS}/again", restarted)
