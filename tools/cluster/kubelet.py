@@ -249,6 +249,7 @@ def _build_kubelet_config(machine: Machine, options: NodeOptions, authority: Pat
         # No DNS server listens on this address unless a test starts `cluster_dns`.
         "clusterDNS": [machine.networks[0].host],
         "resolvConf": str(machine.folder / "resolv.conf"),
+        "volumePluginDir": str(machine.folder / "volume-plugins"),
         "systemReserved": dict(options.reserved),
         # Avoid log rotation, because `kubectl logs` shows only the newest file.
         "containerLogMaxSize": "2Gi",
