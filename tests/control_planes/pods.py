@@ -61,6 +61,15 @@ def condition(item, type):
     return next((each for each in found if each["type"] == type), {})
 
 
+def find_outcome(job):
+    """Return "Complete" or "Failed" if a Job has ended, and None otherwise.
+
+    A Job gets SuccessCriteriaMet or FailureTarget earlier, before its last pods are counted.
+    """
+    ends = ("Complete", "Failed")
+    return next((end for end in ends if condition(job, end).get("status") == "True"), None)
+
+
 async def pods_of(plane, namespace, label="app=test"):
     """Return the pods that a workload created from `template`."""
     return await plane.api.items(f"{path(namespace)}?labelSelector={label.replace('=', '%3D')}")

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from mcs.names import Keys, format_virtual_node_name
+from tests.control_planes.pods import find_outcome
 from tests.controllers.reproductions import AZURE_AUDIENCE, IMAGE, TARGET, WORKLOADS, build_object
 from tools.cluster.controlplane import KubectlFailed
 from tools.cluster.kubelet import NodeOptions
@@ -94,7 +95,7 @@ async def run_workload(source, objects):
             deployments.append(f"/apis/apps/v1/namespaces/{namespace}/deployments/{name}")
         elif each["kind"] == "Job":
             path = f"/apis/batch/v1/namespaces/{namespace}/jobs/{name}"
-            job = await source.api.wait(path, lambda job: job["status"].get("conditions"), LIMIT_S)
+            job = await source.api.wait(path, find_outcome, LIMIT_S)
             assert not job["status"].get("failed"), f"the Job {name} failed"
     await wait_for_deployments(source, deployments)
 

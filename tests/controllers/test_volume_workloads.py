@@ -19,7 +19,7 @@ from tests.containers.volumes import (
     wait_for_cleanup,
     wait_for_phase,
 )
-from tests.control_planes.pods import CLUSTERNAME, ELECT, condition, path, pods_of
+from tests.control_planes.pods import CLUSTERNAME, ELECT, condition, find_outcome, path, pods_of
 from tests.controllers.relayed import wait_for
 from tests.controllers.reproductions import build_account
 from tests.docs.pages import commands
@@ -168,12 +168,7 @@ async def test_the_rsync_recipe_copies_a_claim_although_the_relay_is_killed(fede
     await eventually(count_copied_bytes, timeout_s=LIMIT_S, interval_s=0.05)
     async with keep_stopped(federation.relays["target"]):
         assert count_copied_bytes() < LARGE_BYTES
-    ended = await wait_for(
-        federation,
-        path("default", "copy", "jobs"),
-        lambda job: job["status"].get("conditions"),
-        2 * LIMIT_S,
-    )
+    ended = await wait_for(federation, path("default", "copy", "jobs"), find_outcome, 2 * LIMIT_S)
 
     assert ended["status"].get("succeeded") and ended["status"].get("failed"), ended["status"]
     await source.kubectl(*clean_up[1:])
