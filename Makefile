@@ -105,7 +105,7 @@ soak-reset:
 
 test-all: test-e2e test-soak
 
-# Kubernetes is compiled unless KUBEBUILDER_ASSETS names a folder with the binaries of that version.
+# Kubernetes is compiled if neither KUBEBUILDER_ASSETS nor conda-forge has that version.
 test-kubernetes: export MCS_KUBERNETES = $(VERSION)
 test-kubernetes: $(VENV)/ready
 	$(SLOW) $(RESUME) -m kubernetes $(or $(TESTS),$(CLUSTER_TESTS))

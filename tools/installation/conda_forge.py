@@ -19,7 +19,7 @@ def download(packages: Iterable[str], version: str, programs: Iterable[str], fol
 
     Args:
         packages: The names of the packages.
-        version: The exact version of all packages, such as `1.34.3`.
+        version: The version of all packages, such as `1.34.3`, or `1.32.*` for the newest patch.
         programs: The programs to take from the packages.
         folder: The destination.
 

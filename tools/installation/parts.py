@@ -241,7 +241,7 @@ class BuildFailed(RuntimeError):
 
 def locate(name: str) -> dict[str, Path]:
     """Return the path of each program of a part, and install missing programs first."""
-    part, minor = PARTS[name], _get_kubernetes_override(name) or get_version(name)
+    part, minor = PARTS[name], _get_requested_version(name)
     preinstalled = {program: _find_preinstalled(program, part, minor) for program in part.packages}
     paths = {program: path for program, path in preinstalled.items() if path is not None}
     if len(paths) < len(part.packages):
@@ -308,6 +308,11 @@ def _get_kubernetes_override(name: str) -> str:
     return "" if f"{pinned}.".startswith(f"{version}.") else version
 
 
+def _get_requested_version(name: str) -> str:
+    """Return the version that `MCS_KUBERNETES` selects, or else the pinned version."""
+    return _get_kubernetes_override(name) or get_version(name)
+
+
 def _get_module_folder(name: str) -> Path:
     """Return the folder with the go.mod and go.sum of a part.
 
@@ -336,12 +341,14 @@ def get_cache_folder() -> Path:
 
 def _get_build_folder(name: str) -> Path:
     """Return the cache folder for the programs of a part."""
-    return get_cache_folder() / f"{name}-{get_version(name)}-{_compute_fingerprint(name)}"
+    version = _get_requested_version(name)
+    return get_cache_folder() / f"{name}-{version}-{_compute_fingerprint(name)}"
 
 
 def _compute_fingerprint(name: str) -> str:
     digest = hashlib.sha256()
-    for file in sorted(_get_module_folder(name).iterdir()):
+    # The module of another Kubernetes version is not read, because generating it needs Go.
+    for file in sorted((MODULES / name).iterdir()):
         digest.update(file.read_bytes())
     digest.update(repr(PARTS[name]).encode())
     for setting in (*PARTS[name].edits.items(), *PARTS[name].tags):
@@ -365,9 +372,12 @@ def _find_preinstalled(program: str, part: Part, version: str) -> Path | None:
 
 def _download(name: str, programs: list[str], folder: Path) -> bool:
     """Download the programs from conda-forge, and return whether that succeeded."""
-    packages, version = PARTS[name].conda_packages, get_version(name)
+    packages, version = PARTS[name].conda_packages, _get_requested_version(name)
     if not packages:
         return False
+    if version.count(".") == 1:
+        # conda-forge often lacks the newest patch release of a minor version.
+        version += ".*"
     _print_progress(f"downloading {name} {version} from conda-forge")
     folder.mkdir(parents=True, exist_ok=True)
     try:

@@ -134,6 +134,29 @@ def test_a_program_on_conda_forge_is_downloaded_in_its_pinned_version(cache, bui
     assert builds == []
 
 
+@pytest.mark.parametrize(("selected", "asked"), [("1.32", "1.32.*"), ("1.32.3", "1.32.3")])
+def test_another_kubernetes_version_is_downloaded_once_and_without_go(
+    cache, micromamba, monkeypatch, selected, asked
+):
+    def run_go(arguments, folder):
+        pytest.fail(f"go {arguments[0]} was run")
+
+    monkeypatch.setattr("tools.installation.kubernetes_module._run_go", run_go)
+    monkeypatch.setenv("MCS_KUBERNETES", selected)
+    programs = " ".join(parts.PARTS["kubernetes"].packages)
+    micromamba(f"""
+        for each; do case $each in --prefix=*) bin=${{each#*=}}/bin;; esac; done
+        mkdir -p "$bin"
+        for each in {programs}; do echo "$@" > "$bin/$each"; done
+    """)
+
+    paths = parts.locate("kubernetes")
+
+    assert f"kubernetes-server=={asked}" in paths["kube-apiserver"].read_text().split()
+    micromamba("exit 1")
+    assert parts.locate("kubernetes") == paths
+
+
 @pytest.mark.parametrize("script", [None, "echo no network >&2; exit 1"])
 def test_a_program_is_compiled_if_micromamba_is_missing_or_fails(
     cache, builds, micromamba, capsys, script
