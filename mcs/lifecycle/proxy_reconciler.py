@@ -13,6 +13,7 @@ nothing, and a status that another writer changed is restored.
     released                     remove the finalizer, and set the delegate's end or Failed
     being deleted                show the delegate's last status
     displaced as a guest         keep its Job from counting it, and then continue below
+    started while withdrawn      keep its Job from counting it, and then continue below
     evicted                      delete the proxy, so that its controller can replace it
     gated by other controllers   nothing
     placed locally               nothing: the pod runs once the executor has removed its gate
@@ -128,10 +129,11 @@ class CollectWorkflowResults(msgspec.Struct, frozen=True):
     """The step that fetches the delegate's workflow results before the proxy may end."""
 
 
-class MarkDisplaced(msgspec.Struct, frozen=True):
-    """The step that marks a guest's proxy as disrupted, so that its Job uses up no retry."""
+class MarkDisrupted(msgspec.Struct, frozen=True):
+    """The step that marks the proxy as disrupted, so that its Job uses up no retry."""
 
-    target: str
+    reason: str
+    message: str
 
 
 class DeleteProxy(msgspec.Struct, frozen=True):
@@ -157,7 +159,7 @@ ProxyStep = (
     | ShowWaitReason
     | FinishProxy
     | CollectWorkflowResults
-    | MarkDisplaced
+    | MarkDisrupted
     | DeleteProxy
     | ReleaseProxy
 )
@@ -165,12 +167,26 @@ ProxyStep = (
 
 def reconcile_proxy(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
     """Return the next steps for a proxy, in order."""
-    steps, latest = _list_steps(view, keys), view.latest
-    if latest is None or not latest.is_guest or not (view.evicted or latest.is_displaced):
+    steps, mark = _list_steps(view, keys), _find_disruption(view)
+    if mark is None:
         return steps
     # A Job counts a pod as soon as the pod ends or is deleted, so the mark must come first.
     is_counted = view.proxy.metadata.deletion_timestamp or _has_ended(view.proxy)
-    return steps if is_counted else (MarkDisplaced(latest.target), *steps)
+    return steps if is_counted else (mark, *steps)
+
+
+def _find_disruption(view: ProxyView) -> MarkDisrupted | None:
+    """Return the mark for a pod that was stopped through no fault of its own."""
+    latest = view.latest
+    if latest is None:
+        return None
+    if latest.has_started_during_withdrawal and (view.evicted or not latest.has_succeeded):
+        message = user_messages.format_late_start(latest.target)
+        return MarkDisrupted(user_messages.WITHDRAWN, message)
+    if latest.is_guest and (view.evicted or latest.is_displaced):
+        message = user_messages.format_displacement(latest.target)
+        return MarkDisrupted(user_messages.DISPLACED, message)
+    return None
 
 
 def _list_steps(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:

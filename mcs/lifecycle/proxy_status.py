@@ -41,7 +41,6 @@ from mcs.kubernetes.status.observed_generation import (
 from mcs.kubernetes.status.reachability import READY, find_forced_deletion
 from mcs.kubernetes.status.resource_status import diff_pod_resources
 from mcs.kubernetes.status.status_patch import build_status_patch, diff_conditions
-from mcs.lifecycle.user_messages import DISPLACED, format_displacement
 from mcs.names import Keys
 from mcs.networking.stand_ins import build_pod_ip_changes
 
@@ -166,12 +165,11 @@ def build_terminal_phase_patch(
     )
 
 
-def build_displacement_patch(proxy: Pod, target: str, *, at: str) -> Json | None:
+def build_disruption_patch(proxy: Pod, *, reason: str, message: str, at: str) -> Json | None:
     """Return the patch that marks a proxy as disrupted, or None if it is already marked."""
     changes: Json = {}
     if all(each.type != DISRUPTION_TARGET for each in proxy.status.conditions or ()):
-        message = format_displacement(target)
-        wanted = Condition(type=DISRUPTION_TARGET, status="True", reason=DISPLACED, message=message)
+        wanted = Condition(type=DISRUPTION_TARGET, status="True", reason=reason, message=message)
         changes["conditions"] = diff_conditions(proxy, [wanted], at=at)
     return build_status_patch(proxy, changes=changes)
 

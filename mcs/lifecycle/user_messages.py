@@ -32,6 +32,12 @@ BLOCKED: Final = "Blocked"
 DISPLACED: Final = "Displaced"
 """The reason of the Event and of the condition for a guest that its target has removed."""
 
+WITHDRAWN: Final = "Withdrawn"
+"""The reason of the Event for a pod that leaves its target.
+
+It is also the reason of the condition for a pod that started while it was leaving.
+"""
+
 NO_DECISION_MESSAGE: Final = (
     "no scheduler has decided about this pod yet: run `mcs check` to see whether this cluster "
     "reaches NATS and a scheduler is active"
@@ -90,7 +96,7 @@ def build_proxy_notice(event: AnnouncedEvent, placement: Placement | None = None
         case PlacementWithdrawn():
             why = (placement.problem if placement else "") or format_reason(event.reason)
             text = f"leaves cluster {event.target}: {why}"
-            return _build_notice("Normal", "Withdrawn", text, event.placement)
+            return _build_notice("Normal", WITHDRAWN, text, event.placement)
         case ProxyEvicted(reason=TerminationCause.DELEGATE_DELETED) if (
             placement and placement.is_guest
         ):
@@ -112,6 +118,11 @@ def build_proxy_notice(event: AnnouncedEvent, placement: Placement | None = None
 def format_displacement(target: str) -> str:
     """Describe why a guest has stopped."""
     return f"cluster {target} took back the capacity that it had lent to this preemptible pod"
+
+
+def format_late_start(target: str) -> str:
+    """Describe why a pod was stopped right after its start."""
+    return f"the pod started in cluster {target} while mcs was deleting it to try another cluster"
 
 
 def format_delayed_creation(placement: Placement) -> str:

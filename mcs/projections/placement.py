@@ -211,6 +211,16 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         return not has_ended or was_interrupted(self.seen)
 
     @property
+    def has_started_during_withdrawal(self) -> bool:
+        """Whether the delegate started, although it was already being deleted as unstarted.
+
+        A kubelet reports a start with a delay, so the executor cannot rule this out.
+        """
+        if self.seen is None or self.runs_locally or self.intent is not WITHDRAWN_IF_UNSTARTED:
+            return False
+        return self.started and self.deleting and not was_interrupted(self.seen)
+
+    @property
     def needs_proxy_eviction(self) -> bool:
         """Whether the proxy must be evicted, because its delegate was deleted from outside mcs."""
         deleted = self.end is End.DELETED if self.end else self.deleting and self.stage < ENDED

@@ -9,12 +9,13 @@ import pytest
 
 from tests.control_planes.conftest import opt_in
 from tests.control_planes.pod_messages import condition, event_messages
-from tests.control_planes.pods import path, pod
+from tests.control_planes.pods import find_outcome, path, pod, pods_of, template
 from tools.federation import Federation
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 SLOW = {"kwok.mcs/start-after": "1h"}
+STARTED = "2026-01-01T00:00:00Z"
 MISSING = 'secret "x" not found'
 
 
@@ -37,9 +38,9 @@ def waiting(reason, message=""):
     return {"waiting": {"reason": reason, "message": message}}
 
 
-async def play(federation, cluster, namespace, phase="Pending", **state):
+async def play(federation, cluster, namespace, phase="Pending", name="p", **state):
     """Wait until the delegate has a node, and write its status as a kubelet does."""
-    api, delegate = federation.planes[cluster].api, path(namespace, f"c1-{namespace}-p")
+    api, delegate = federation.planes[cluster].api, path(namespace, f"c1-{namespace}-{name}")
     found = await api.wait(delegate, lambda item: item["spec"].get("nodeName"))
     container = {"name": "main", "state": state, "image": "busybox", "imageID": ""}
     container |= {"ready": False, "restartCount": 0}
@@ -58,9 +59,9 @@ def shows(reason):
     return shown
 
 
-async def is_open(federation, cluster):
+async def is_open(federation, cluster, namespace="moves"):
     """Return whether, according to the log, the cluster's namespace accepts delegates."""
-    opened = {"type": "object.observed", "kind": "Namespace", "name": "moves"}
+    opened = {"type": "object.observed", "kind": "Namespace", "name": namespace}
     events = [each["event"] for each in await federation.events("--cluster", cluster)]
     return any(opened.items() <= event.items() for event in events)
 
@@ -80,6 +81,45 @@ async def test_a_pod_that_cannot_start_shows_why_and_moves_to_another_cluster(fe
     assert proxy["spec"]["nodeName"] == "node-0"
     (left,) = await event_messages(source, "moves", "p", "Withdrawn")
     assert left == f"leaves cluster c2: CreateContainerConfigError: {MISSING}"
+
+
+@pytest.mark.parametrize(
+    ("phase", "state"),
+    [
+        ("Running", {"running": {"startedAt": STARTED}}),
+        ("Failed", {"terminated": {"startedAt": STARTED, "exitCode": 143}}),
+    ],
+)
+async def test_a_job_uses_no_retry_for_a_pod_that_starts_while_it_is_being_moved(
+    federation, phase, state
+):
+    source, namespace = federation.planes["c1"], f"late-{phase.lower()}"
+    await opt_in(federation, namespace, "c1", "c2")
+    await federation.wait("c2 is open", lambda: is_open(federation, "c2", namespace))
+    slow = template(annotations={**SLOW, "kwok.mcs/stop-after": "10s"}, restartPolicy="Never")
+    metadata = {"name": "j", "namespace": namespace}
+    spec = {"backoffLimit": 0, "template": slow}
+    await source.apply(
+        {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
+    )
+    (first,) = await federation.wait("a pod", lambda: pods_of(source, namespace))
+    name = first["metadata"]["name"]
+    await play(federation, "c2", namespace, name=name, **waiting("ImagePullBackOff"))
+    await federation.planes["c2"].api.wait(
+        path(namespace, f"c1-{namespace}-{name}"),
+        lambda delegate: "deletionTimestamp" in delegate["metadata"],
+    )
+
+    await play(federation, "c2", namespace, phase, name, **state)
+
+    async def read_job_once_it_has_reacted():
+        names = {each["metadata"]["name"] for each in await pods_of(source, namespace)}
+        job = await source.api.get(path(namespace, "j", "jobs"))
+        return job if names - {name} or find_outcome(job) else None
+
+    job = await federation.wait("another pod or the Job's end", read_job_once_it_has_reacted)
+    assert not job["status"].get("failed"), job["status"]
+    await source.kubectl("delete", "job", "j", "--namespace", namespace)
 
 
 async def test_a_pinned_pod_that_cannot_start_stays_in_its_target_until_the_problem_is_fixed(
@@ -106,7 +146,7 @@ async def test_a_pinned_pod_that_cannot_start_stays_in_its_target_until_the_prob
     assert shows("ContainerCreating")(proxy)
     # Wait longer than a pod could stay stuck if another cluster accepted it.
     await asyncio.sleep(8)
-    await play(federation, "c2", "stays", "Running", running={"startedAt": "2026-01-01T00:00:00Z"})
+    await play(federation, "c2", "stays", "Running", running={"startedAt": STARTED})
     proxy = await source.api.wait_pod("p", "Running", namespace="stays")
     assert proxy["spec"]["nodeName"] == "mcs-c2"
     assert "Withdrawn" not in {

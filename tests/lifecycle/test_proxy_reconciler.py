@@ -13,7 +13,7 @@ from mcs.lifecycle.proxy_reconciler import (
     CollectWorkflowResults,
     DeleteProxy,
     FinishProxy,
-    MarkDisplaced,
+    MarkDisrupted,
     ProxyView,
     ReleaseProxy,
     ShowDelegateStatus,
@@ -21,6 +21,7 @@ from mcs.lifecycle.proxy_reconciler import (
     WorkflowResultsState,
     reconcile_proxy,
 )
+from mcs.lifecycle.user_messages import format_displacement, format_late_start
 from mcs.names import Keys
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import PlacementDesiredState, PlacementStage
@@ -39,6 +40,8 @@ KEYS = Keys()
 NODE = "mcs-c2"
 RUNNING = observed(phase=Phase.RUNNING, node="n1")
 SUCCEEDED = observed(phase=Phase.SUCCEEDED, node="n1")
+DISPLACED = MarkDisrupted("Displaced", format_displacement("c2"))
+STARTED_LATE = MarkDisrupted("Withdrawn", format_late_start("c2"))
 
 
 def proxy(node=None, phase="Pending", deleting=None, gates=(), held=True, others=()):
@@ -381,7 +384,7 @@ def observe_guest(phase, reason="", **fields):
 def test_only_an_interrupted_guest_is_marked_as_displaced_before_its_end(events, is_displaced):
     first, *_ = steps(proxy(NODE, "Running"), placed(), *events)
 
-    assert (first == MarkDisplaced("c2")) is is_displaced
+    assert (first == DISPLACED) is is_displaced
     placement = latest(placed(), *events)
     assert placement.needs_proxy_eviction is (is_displaced and placement.deleting)
 
@@ -389,4 +392,25 @@ def test_only_an_interrupted_guest_is_marked_as_displaced_before_its_end(events,
 def test_a_guest_is_marked_even_if_its_eviction_is_read_before_its_deletion():
     found = steps(proxy(NODE, "Running"), placed(), observe_guest(Phase.RUNNING), evicted=True)
 
-    assert found == (MarkDisplaced("c2"), DeleteProxy())
+    assert found == (DISPLACED, DeleteProxy())
+
+
+DRAINED = {"conditions": [{"type": "DisruptionTarget", "status": "True", "reason": "Eviction"}]}
+
+
+@pytest.mark.parametrize(
+    ("seen", "evicted", "is_marked"),
+    [
+        (observed(phase=Phase.RUNNING, deleting=True), False, True),
+        (observed(phase=Phase.FAILED, deleting=True), False, True),
+        (observed(phase=Phase.SUCCEEDED, deleting=True), True, True),
+        (observed(phase=Phase.SUCCEEDED, deleting=True), False, False),
+        (observed(phase=Phase.FAILED), False, False),
+        (observed(phase=Phase.FAILED, deleting=True, started=False), False, False),
+        (observed(phase=Phase.RUNNING, deleting=True, status=DRAINED), False, False),
+    ],
+)
+def test_a_pod_is_marked_first_if_its_own_withdrawal_has_stopped_it(seen, evicted, is_marked):
+    found = steps(proxy(), placed(), withdrawn(unstarted_only=True), seen, evicted=evicted)
+
+    assert (found[:1] == (STARTED_LATE,)) is is_marked

@@ -1,4 +1,4 @@
-"""Keeps a Job from using up a retry when a target displaces one of its pods."""
+"""Keeps a Job from using up a retry when mcs or a target stops one of its pods."""
 
 from __future__ import annotations
 

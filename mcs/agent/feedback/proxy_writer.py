@@ -29,7 +29,7 @@ from mcs.lifecycle.proxy_reconciler import (
     CollectWorkflowResults,
     DeleteProxy,
     FinishProxy,
-    MarkDisplaced,
+    MarkDisrupted,
     ProxyStep,
     ReleaseProxy,
     ShowDelegateStatus,
@@ -118,8 +118,10 @@ class ProxyWriter:
                 return proxy_status.build_terminal_phase_patch(
                     proxy, step.phase, reason=step.reason, message=step.message, at=at
                 )
-            case MarkDisplaced():
-                return proxy_status.build_displacement_patch(proxy, step.target, at=at)
+            case MarkDisrupted():
+                return proxy_status.build_disruption_patch(
+                    proxy, reason=step.reason, message=step.message, at=at
+                )
             case ReleaseProxy():
                 return proxy_status.build_release_patch(
                     proxy,
@@ -160,7 +162,7 @@ class ProxyWriter:
             proxy = await self._patch_status(proxy, patch, type(step).__name__)
         if isinstance(step, DeleteProxy):
             await self._delete(proxy, None)
-        elif isinstance(step, MarkDisplaced):
+        elif isinstance(step, MarkDisrupted):
             if exemption := await prepare_retry_exemption(self._cluster, proxy):
                 proxy = await self._patch_status(proxy, exemption, type(step).__name__)
         elif isinstance(step, ReleaseProxy) and step.delete:
