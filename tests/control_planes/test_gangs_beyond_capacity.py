@@ -28,7 +28,9 @@ HOST_PORT = {"container": {"ports": [{"containerPort": 80, "hostPort": 8080}]}}
 
 @pytest.fixture(scope="module")
 def federation():
-    federation = Federation("c1", "c2", "c3", policy={"stuck-after": 4})
+    # A pod that has waited in its source needs over three seconds to get a delegate. Meanwhile, the
+    # gated delegates of the other members count as stuck.
+    federation = Federation("c1", "c2", "c3", policy={"stuck-after": 8})
 
     async def start():
         await federation.start()
