@@ -59,7 +59,7 @@ def shows(reason):
     return shown
 
 
-async def is_open(federation, cluster, namespace="moves"):
+async def is_open(federation, cluster, namespace):
     """Return whether, according to the log, the cluster's namespace accepts delegates."""
     opened = {"type": "object.observed", "kind": "Namespace", "name": namespace}
     events = [each["event"] for each in await federation.events("--cluster", cluster)]
@@ -69,7 +69,9 @@ async def is_open(federation, cluster, namespace="moves"):
 async def test_a_pod_that_cannot_start_shows_why_and_moves_to_another_cluster(federation):
     source = federation.planes["c1"]
     await opt_in(federation, "moves", "c1", "c2")
-    await federation.wait("the scheduler knows that c2 is open", lambda: is_open(federation, "c2"))
+    await federation.wait(
+        "the scheduler knows that c2 is open", lambda: is_open(federation, "c2", "moves")
+    )
     await source.apply(pod("p", namespace="moves", annotations=SLOW))
 
     await play(federation, "c2", "moves", **waiting("CreateContainerConfigError", MISSING))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control_planes.pods import DOMAIN, path, proxy_uid, template
+from tests.control_planes.pods import DOMAIN, condition, find_outcome, path, proxy_uid, template
 
 pytestmark = pytest.mark.kubernetes
 
@@ -42,18 +42,13 @@ async def delegates(federation, namespace):
     return found
 
 
-def ended(item, kind):
-    found = item.get("status", {}).get("conditions", [])
-    return next((each for each in found if (each["type"], each["status"]) == (kind, "True")), None)
-
-
 async def test_a_job_completes_with_delegates_in_any_cluster(federation, namespace):
     source = federation.planes["c1"]
     made = template(run_for="1s", cpu="1500m")
     await source.apply(job(namespace, made, completions=8, parallelism=4))
 
     done = await source.api.wait(
-        path(namespace, "j", "jobs"), lambda item: ended(item, "Complete"), 60.0
+        path(namespace, "j", "jobs"), lambda item: find_outcome(item) == "Complete", 60.0
     )
 
     assert done["status"]["succeeded"] == 8
@@ -74,10 +69,10 @@ async def test_a_job_counts_a_failed_delegate_as_a_failed_pod_and_retries(federa
     await source.apply(job(namespace, template(annotations=notes), backoffLimit=1))
 
     done = await source.api.wait(
-        path(namespace, "j", "jobs"), lambda item: ended(item, "Failed"), 60.0
+        path(namespace, "j", "jobs"), lambda item: find_outcome(item) == "Failed", 60.0
     )
 
-    assert ended(done, "Failed")["reason"] == "BackoffLimitExceeded"
+    assert condition(done, "Failed")["reason"] == "BackoffLimitExceeded"
     assert done["status"]["failed"] == 2
     for item in (await pods_of(source, namespace)).values():
         assert item["status"]["phase"] == "Failed"
