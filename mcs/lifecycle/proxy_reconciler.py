@@ -176,7 +176,7 @@ def reconcile_proxy(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
 
 
 def _find_disruption(view: ProxyView) -> MarkDisrupted | None:
-    """Return the mark for a pod that was stopped through no fault of its own."""
+    """Return the step that sets `DisruptionTarget`, if mcs or the target has stopped the pod."""
     latest = view.latest
     if latest is None:
         return None

@@ -33,9 +33,9 @@ DISPLACED: Final = "Displaced"
 """The reason of the Event and of the condition for a guest that its target has removed."""
 
 WITHDRAWN: Final = "Withdrawn"
-"""The reason of the Event for a pod that leaves its target.
+"""The `reason` of the Kubernetes Event that reports a pod's move to another cluster.
 
-It is also the reason of the condition for a pod that started while it was leaving.
+If the pod starts during the move, its `DisruptionTarget` condition has this `reason` too.
 """
 
 NO_DECISION_MESSAGE: Final = (

@@ -212,9 +212,10 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
 
     @property
     def has_started_during_withdrawal(self) -> bool:
-        """Whether the delegate started, although it was already being deleted as unstarted.
+        """Whether the delegate started just as mcs deleted it to try another cluster.
 
-        A kubelet reports a start with a delay, so the executor cannot rule this out.
+        mcs deletes only delegates that appear not to have started. However, a kubelet reports a
+        start with a delay.
         """
         if self.seen is None or self.runs_locally or self.intent is not WITHDRAWN_IF_UNSTARTED:
             return False

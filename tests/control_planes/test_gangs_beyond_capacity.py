@@ -28,8 +28,8 @@ HOST_PORT = {"container": {"ports": [{"containerPort": 80, "hostPort": 8080}]}}
 
 @pytest.fixture(scope="module")
 def federation():
-    # A pod that has waited in its source needs over three seconds to get a delegate. Meanwhile, the
-    # gated delegates of the other members count as stuck.
+    # Moving a pending pod out of its source cluster takes over three seconds. The rest of its gang
+    # waits in the target meanwhile, so `stuck-after` must be clearly longer than that.
     federation = Federation("c1", "c2", "c3", policy={"stuck-after": 8})
 
     async def start():

@@ -347,7 +347,8 @@ def _get_build_folder(name: str) -> Path:
 
 def _compute_fingerprint(name: str) -> str:
     digest = hashlib.sha256()
-    # The module of another Kubernetes version is not read, because generating it needs Go.
+    # Hash the committed go.mod even if `MCS_KUBERNETES` selects another version. Generating the
+    # go.mod of that version would need Go, which a download does not need.
     for file in sorted((MODULES / name).iterdir()):
         digest.update(file.read_bytes())
     digest.update(repr(PARTS[name]).encode())
