@@ -28,7 +28,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tools.process.free_ports import FIRST_PORT, reserve_port
+from tools.process.free_ports import FIRST_PORT, PortLease, reserve_port
 from tools.process.managed_resource import ManagedResource
 
 _RANGES = {4: ipaddress.ip_network("100.64.0.0/10"), 6: ipaddress.ip_network("fd6d:6373::/64")}
@@ -146,12 +146,10 @@ class Machine(ManagedResource):
             ip_versions: The IP versions of `networks`.
         """
         self.folder = Path(tempfile.mkdtemp(prefix=f"mcs-machine-{name}-"))
-        # The port is never bound. Its number is unique on this host, so the names of the links
-        # and the IP addresses are derived from it.
-        self._lease = reserve_port()
+        self._lease = _reserve_number()
         number = self._lease.port
         self.cgroup = f"mcs-{number}"
-        self._uplink, self._control = f"mcs-{number}u", f"mcs-{number}c"
+        self._uplink, self._control = _name_links(number)
         # The tools use IPv4 even if the cluster does not.
         self._networks = {
             version: _allocate_network(version, number - FIRST_PORT)
@@ -269,6 +267,25 @@ def find_missing_prerequisite() -> str | None:
     if missing:
         return f"{', '.join(missing)} not found: install iproute2, iptables, mount, util-linux"
     return None
+
+
+def _reserve_number() -> PortLease:
+    """Reserve the number from which a machine derives its addresses and the names of its links.
+
+    The number is a port that is never bound, which makes it unique on this host. The kernel removes
+    the links of a machine only some time after the machine has released its port, so a number is
+    skipped while its links exist.
+    """
+    while True:
+        lease = reserve_port()
+        if not any(Path("/sys/class/net", link).exists() for link in _name_links(lease.port)):
+            return lease
+        lease.release()
+
+
+def _name_links(number: int) -> tuple[str, str]:
+    """Return the host's names for the uplink and the control link of a machine."""
+    return f"mcs-{number}u", f"mcs-{number}c"
 
 
 def _allocate_network(version: int, number: int) -> MachineNetwork:

@@ -1,6 +1,7 @@
 """Tests of simulated machines: real containers, network partitions and cleanup."""
 
 import asyncio
+import contextlib
 import os
 import signal
 import socket
@@ -13,6 +14,7 @@ import pytest
 from tools.cluster.controlplane import ControlPlane, NodeOptions
 from tools.cluster.machine import Machine
 from tools.polling import eventually
+from tools.process.free_ports import reserve_port
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("containerd")]
 
@@ -68,6 +70,21 @@ async def test_each_machine_has_its_own_folders_for_node_state(folder):
 
         roots = [first.root, second.root, Path("/")]
         assert [root for root in roots if (root / path.relative_to("/")).exists()] == [first.root]
+
+
+async def test_a_machine_avoids_the_links_that_a_closed_machine_still_has(monkeypatch):
+    leases = [reserve_port(), reserve_port()]
+    # The second machine is first offered the number that the first machine has released.
+    offers = [leases[0], *leases]
+    monkeypatch.setattr("tools.cluster.machine.reserve_port", lambda: offers.pop(0))
+    with contextlib.ExitStack() as stack:
+        async with Machine("closed") as closed:
+            # The kernel keeps a namespace and its links for as long as anything refers to it.
+            stack.enter_context((closed.root.parent / "ns/net").open())
+
+        async with Machine("next") as machine:
+            assert machine.address != closed.address
+            assert can_reach(machine, machine.host)
 
 
 def test_a_partitioned_machine_stays_reachable_from_the_test_process():
