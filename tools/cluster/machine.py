@@ -212,6 +212,9 @@ class Machine(ManagedResource):
         for network in self._networks.values():
             _set_address(self._uplink, network.host)
             _run("ip", "route", "replace", network.pods, "via", network.uplink_address)
+        # If the machine asked for the host's MAC address during the partition, it would send
+        # nothing until it repeats the request, which takes up to a second.
+        _run(*self.enter_network, "ip", "neighbor", "flush", "dev", "eth0")
 
     def _start(self) -> None:
         (self.folder / "log").mkdir()
