@@ -212,8 +212,8 @@ class Machine(ManagedResource):
         for network in self._networks.values():
             _set_address(self._uplink, network.host)
             _run("ip", "route", "replace", network.pods, "via", network.uplink_address)
-        # If the machine asked for the host's MAC address during the partition, it would send
-        # nothing until it repeats the request, which takes up to a second.
+        # Discard ARP requests that got no answer during the partition. Otherwise, new packets wait
+        # up to a second for the kernel's next attempt.
         _run(*self.enter_network, "ip", "neighbor", "flush", "dev", "eth0")
 
     def _start(self) -> None:
@@ -275,9 +275,11 @@ def find_missing_prerequisite() -> str | None:
 def _reserve_number() -> PortLease:
     """Reserve the number from which a machine derives its addresses and the names of its links.
 
-    The number is a port that is never bound, which makes it unique on this host. The kernel removes
-    the links of a machine only some time after the machine has released its port, so a number is
-    skipped while its links exist.
+    The number is reserved as a TCP port, so that no other test process on this host can take it.
+    Nothing listens on that port.
+
+    The kernel may remove a machine's network links only after the machine has released its number.
+    This function therefore skips a number whose links still exist.
     """
     while True:
         lease = reserve_port()

@@ -74,7 +74,7 @@ async def test_each_machine_has_its_own_folders_for_node_state(folder):
 
 async def test_a_machine_avoids_the_links_that_a_closed_machine_still_has(monkeypatch):
     leases = [reserve_port(), reserve_port()]
-    # The second machine is first offered the number that the first machine has released.
+    # Link names contain the reserved port. Make the second machine draw the first machine's port.
     offers = [leases[0], *leases]
     monkeypatch.setattr("tools.cluster.machine.reserve_port", lambda: offers.pop(0))
     with contextlib.ExitStack() as stack:
