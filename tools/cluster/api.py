@@ -7,6 +7,7 @@ loop, which matters because a control plane may outlive the loop of the test tha
 
 import asyncio
 import json
+import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
@@ -21,6 +22,9 @@ Object = dict[str, Any]
 _FIELD_MANAGER = "mcs-tools"
 # After a CRD is created, the API server needs some time before it serves the new kind.
 _KIND_TIMEOUT_S = 60.0
+# kube-apiserver closes a connection that has been idle for 90 seconds, and a request that is sent
+# at that moment fails. Connections are therefore replaced earlier.
+_CONNECTION_LIFETIME_S = 60.0
 
 
 class ApiError(RuntimeError):
@@ -56,13 +60,13 @@ class Api:
             cert_file=None if client is None else str(client.certificate),
             key_file=None if client is None else str(client.key),
         )
+        self._pool_cleared_s = time.monotonic()
 
     async def get(self, path: str) -> Object:
         """Return the object or list at a path, such as `/api/v1/namespaces/default/pods/a`.
 
         The request is retried while the API server responds with 429 Too Many Requests, as it does
-        for the
-        first list of a new custom resource.
+        for the first list of a new custom resource.
         """
         return await retry(
             lambda: self._request_json("GET", path),
@@ -158,10 +162,9 @@ class Api:
         """Yield each line of a streamed response as JSON, such as the events of a watch.
 
         The iteration ends when the server closes the response (see `timeoutSeconds`). This method
-        blocks,
-        so call it in a thread. That thread may outlive an event loop.
+        blocks, so call it in a thread. That thread may outlive an event loop.
         """
-        with self._pool.request(
+        with self._get_fresh_pool().request(
             "GET", self.url + path, headers=self._headers, preload_content=False
         ) as response:
             if response.status != 200:
@@ -219,10 +222,17 @@ class Api:
     def _request(
         self, method: str, path: str, body: Object | None, content_type: str, timeout_s: float
     ) -> urllib3.BaseHTTPResponse:
-        return self._pool.request(
+        return self._get_fresh_pool().request(
             method,
             self.url + path,
             body=None if body is None else json.dumps(body),
             headers={**self._headers, "Content-Type": content_type},
             timeout=timeout_s,
         )
+
+    def _get_fresh_pool(self) -> urllib3.PoolManager:
+        """Return the pool without its old connections. Requests in progress are not affected."""
+        if time.monotonic() - self._pool_cleared_s > _CONNECTION_LIFETIME_S:
+            self._pool.clear()
+            self._pool_cleared_s = time.monotonic()
+        return self._pool

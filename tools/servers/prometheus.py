@@ -71,7 +71,10 @@ class Prometheus:
             "scrape_configs": [{"job_name": "mcs", "static_configs": [{"targets": targets}]}],
         }
         configuration.write_text(yaml.safe_dump(settings))
-        self._pool = urllib3.PoolManager(retries=False, timeout=30.0)
+        # Connections are not reused, because Prometheus may close an idle one as a request is sent.
+        self._pool = urllib3.PoolManager(
+            retries=False, timeout=30.0, headers={"Connection": "close"}
+        )
         self._process = Process(
             "prometheus",
             [
