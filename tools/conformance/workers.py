@@ -17,6 +17,7 @@ import contextlib
 import json
 import os
 import re
+import signal
 import socket
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -32,7 +33,6 @@ _WAITING_TESTS = re.compile(
     r"|never be ready|should fail substituting|rolling updates|after startup probe enables it"
     r"|should provide basic identity"
 )
-_WAITING_TEST_INTERVAL_S = 2.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -77,32 +77,43 @@ def is_waiting_test(name: str) -> bool:
 
 
 async def run_tests(suite: Suite, tests: Sequence[PlannedTest], shared_workers: int) -> None:
-    """Run each test once, and pass its result to `suite.on_result`."""
+    """Run each test once, and pass its result to `suite.on_result`.
+
+    Starting a worker takes seconds of CPU time, and its test then starts pods. Workers therefore
+    start one at a time. Otherwise, they would slow the first tests down to their time limits.
+    """
+    waiting = [{test.name: test} for test in tests if test.mostly_waits]
     shared = {test.name: test for test in tests if not test.mostly_waits}
     async with asyncio.TaskGroup() as tasks:
-        for _ in range(min(shared_workers, len(shared))):
-            tasks.create_task(_run_until_empty(suite, shared))
-        for test in tests:
-            if test.mostly_waits:
-                tasks.create_task(_run_until_empty(suite, {test.name: test}))
-                await asyncio.sleep(_WAITING_TEST_INTERVAL_S)
+        for queue in [*waiting, *[shared] * shared_workers]:
+            started = asyncio.Event()
+            tasks.create_task(_run_until_empty(suite, queue, started))
+            await started.wait()
 
 
-async def _run_until_empty(suite: Suite, queue: dict[str, PlannedTest]) -> None:
-    """Run a worker, and replace it if it crashes or hangs, until every test has been taken."""
+async def _run_until_empty(
+    suite: Suite, queue: dict[str, PlannedTest], started: asyncio.Event
+) -> None:
+    """Run a worker, and replace it if it crashes or hangs, until every test has been taken.
+
+    `started` is set when the worker takes a test, or when no test is left.
+    """
     while queue:
-        if await _Worker(suite, queue).run() == 0:
+        if await _Worker(suite, queue, started.set).run() == 0:
             while queue:
                 _, test = queue.popitem()
                 message = "The test did not start. Check its name, and see workers.log."
                 suite.on_result(Attempt(test.name, test.log, message=message))
+    started.set()
 
 
 class _Worker:
     """A worker process that takes tests from a queue, which other workers may share."""
 
-    def __init__(self, suite: Suite, queue: dict[str, PlannedTest]) -> None:
-        self._suite, self._queue = suite, queue
+    def __init__(
+        self, suite: Suite, queue: dict[str, PlannedTest], on_start: Callable[[], None]
+    ) -> None:
+        self._suite, self._queue, self._on_start = suite, queue, on_start
         self._attempt: Attempt | None = None
         self._started_s = 0.0
         self._taken = 0
@@ -120,6 +131,9 @@ class _Worker:
                 stderr=log,
                 cwd=self._suite.folder,
                 env={**os.environ, **self._suite.environment},
+                # Linux can divide the CPU by session (autogroups), and each cluster component has
+                # its own. In one session, all workers would share the time of one component.
+                start_new_session=True,
             )
         # A failure message can contain whole objects, so a line may be long.
         reader, writer = await asyncio.open_connection(sock=ours, limit=2**26)
@@ -137,7 +151,7 @@ class _Worker:
         finally:
             writer.close()
             with contextlib.suppress(ProcessLookupError):
-                process.kill()
+                os.killpg(process.pid, signal.SIGKILL)
             await process.wait()
         return self._taken
 
@@ -153,6 +167,7 @@ class _Worker:
             case "start" if test := self._queue.pop(request["name"], None):
                 self._attempt, self._started_s = Attempt(test.name, test.log), time.monotonic()
                 self._taken += 1
+                self._on_start()
                 now_s = asyncio.get_running_loop().time()
                 self._deadline.reschedule(now_s + test.limit_s + self._suite.grace_s)
                 return {"log": str(test.log), "limit_s": test.limit_s}
