@@ -16,11 +16,17 @@ from mcs.names import VIRTUAL_NODE_PREFIX, VIRTUAL_NODE_TAINT
 from tools.conformance import classes, clusters, results
 from tools.conformance.clusters import SOURCE, TARGET, ConformanceFederation
 from tools.conformance.results import Attempt, Verdict
-from tools.conformance.workers import PlannedTest, Suite, is_waiting_test, run_tests
+from tools.conformance.workers import (
+    PlannedTest,
+    Suite,
+    is_sequential_test,
+    is_waiting_test,
+    run_tests,
+)
 from tools.installation import parts
 
 # The slowest tests observe a pod for four minutes, or wait up to five minutes for restarts.
-_WAITING_LIMIT_S = 420
+_LONG_LIMIT_S = 420
 _DEFAULT_LIMIT_S = 240
 # Most known failures wait for something that never happens, and would pass well within this time.
 _KNOWN_FAILURE_LIMIT_S = 120
@@ -105,9 +111,10 @@ class _Run:
     def _plan(self, name: str, attempt_number: int) -> PlannedTest:
         log = self._folder / "tests" / results.format_log_name(name, attempt_number)
         waits, known = is_waiting_test(name), name in self._known_failures
-        limit_s = _WAITING_LIMIT_S if waits else _DEFAULT_LIMIT_S
+        sequential = is_sequential_test(name)
+        limit_s = _LONG_LIMIT_S if waits or sequential else _DEFAULT_LIMIT_S
         limit_s = self._arguments.limit or (_KNOWN_FAILURE_LIMIT_S if known else limit_s)
-        return PlannedTest(name, log, limit_s, mostly_waits=waits or known)
+        return PlannedTest(name, log, limit_s, mostly_waits=waits or known, runs_last=sequential)
 
     def _judge(self, name: str) -> Verdict:
         return results.judge(self._attempts[name], self._known_failures)

@@ -30,9 +30,11 @@ from tools.conformance.results import Attempt
 # so that it neither blocks a shared worker nor delays the end of the run.
 _WAITING_TESTS = re.compile(
     r"should \*not\* be restarted|monotonically increasing|CronJob|exec readiness probe timeout"
-    r"|never be ready|should fail substituting|rolling updates|after startup probe enables it"
-    r"|should provide basic identity"
+    r"|never be ready|should fail substituting|after startup probe enables it"
 )
+# These tests of StatefulSets start pods and run kubectl dozens of times in sequence. Their duration
+# grows with the load of the machine, so they run after all other tests have ended.
+_SEQUENTIAL_TESTS = re.compile(r"rolling updates|should provide basic identity")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -69,6 +71,7 @@ class PlannedTest:
     log: Path
     limit_s: int
     mostly_waits: bool = False
+    runs_last: bool = False
 
 
 def is_waiting_test(name: str) -> bool:
@@ -76,8 +79,19 @@ def is_waiting_test(name: str) -> bool:
     return _WAITING_TESTS.search(name) is not None
 
 
+def is_sequential_test(name: str) -> bool:
+    """Return whether a test has so many steps that a busy machine makes it exceed its limit."""
+    return _SEQUENTIAL_TESTS.search(name) is not None
+
+
 async def run_tests(suite: Suite, tests: Sequence[PlannedTest], shared_workers: int) -> None:
-    """Run each test once, and pass its result to `suite.on_result`.
+    """Run each test once, and pass its result to `suite.on_result`."""
+    await _run_in_parallel(suite, [test for test in tests if not test.runs_last], shared_workers)
+    await _run_in_parallel(suite, [test for test in tests if test.runs_last], shared_workers)
+
+
+async def _run_in_parallel(suite: Suite, tests: Sequence[PlannedTest], shared_workers: int) -> None:
+    """Give each waiting test its own worker, and divide the others among the shared workers.
 
     Starting a worker takes seconds of CPU time, and its test then starts pods. Workers therefore
     start one at a time. Otherwise, they would slow the first tests down to their time limits.

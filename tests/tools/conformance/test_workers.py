@@ -44,7 +44,7 @@ for name in send(kind="settings")["tests"]:
 """
 
 
-async def run(folder, names, workers, waiting=()):
+async def run(folder, names, workers, waiting=(), last=()):
     """Run tests, and return their attempts and the names for which objects were saved."""
     attempts, saved = [], []
 
@@ -62,7 +62,13 @@ async def run(folder, names, workers, waiting=()):
         on_result=attempts.append,
     )
     tests = [
-        PlannedTest(name, folder / name, 1 if name == "hangs" else 100, name in waiting)
+        PlannedTest(
+            name,
+            folder / name,
+            limit_s=1 if name == "hangs" else 100,
+            mostly_waits=name in waiting,
+            runs_last=name in last,
+        )
         for name in names
     ]
     await run_tests(suite, tests, workers)
@@ -99,6 +105,14 @@ async def test_the_next_worker_starts_while_a_waiting_test_runs_or_after_it_did_
         "waits-for-shared": True,
         "shared": True,
     }
+
+
+async def test_a_test_that_runs_last_starts_after_all_others_have_ended(tmp_path):
+    names = ["last", "hangs", "shared"]
+
+    attempts, _ = await run(tmp_path, names, workers=1, waiting=["last", "hangs"], last=["last"])
+
+    assert (len(attempts), attempts[-1].name) == (3, "last")
 
 
 @pytest.mark.parametrize(
