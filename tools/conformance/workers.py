@@ -91,10 +91,10 @@ async def run_tests(suite: Suite, tests: Sequence[PlannedTest], shared_workers: 
 
 
 async def _run_in_parallel(suite: Suite, tests: Sequence[PlannedTest], shared_workers: int) -> None:
-    """Give each waiting test its own worker, and divide the others among the shared workers.
+    """Run tests in parallel. A test that mostly waits gets its own worker, and the others share.
 
-    Starting a worker takes seconds of CPU time, and its test then starts pods. Workers therefore
-    start one at a time. Otherwise, they would slow the first tests down to their time limits.
+    Workers start one at a time, because each needs seconds of CPU time to start. Starting many at
+    once would overload the machine, and the first tests could time out.
     """
     waiting = [{test.name: test} for test in tests if test.mostly_waits]
     shared = {test.name: test for test in tests if not test.mostly_waits}
@@ -145,8 +145,8 @@ class _Worker:
                 stderr=log,
                 cwd=self._suite.folder,
                 env={**os.environ, **self._suite.environment},
-                # Linux can divide the CPU by session (autogroups), and each cluster component has
-                # its own. In one session, all workers would share the time of one component.
+                # With autogroups, Linux gives each session an equal share of the CPU. If all
+                # workers ran in one session, together they would get only as much as one kubelet.
                 start_new_session=True,
             )
         # A failure message can contain whole objects, so a line may be long.
