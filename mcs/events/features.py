@@ -70,6 +70,9 @@ class SchemaFeatures(NamedTuple):
         free_preferred_nodes: A preferred node affinity counts only for nodes with room for the pod.
         lasting_timeouts: A reservation keeps its timeout if it moves but awaits the same pod.
         abandoned_nodes: A reservation avoids a node that it left while the awaited pod still ran.
+        placement_users: A placement names the user who created the pod.
+        start_summaries: The scheduler summarizes the log whenever enough has been appended, so
+            that a starting agent reads only the end of the log.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -119,6 +122,8 @@ class SchemaFeatures(NamedTuple):
     free_preferred_nodes: Annotated[bool, 19]
     lasting_timeouts: Annotated[bool, 19]
     abandoned_nodes: Annotated[bool, 20]
+    placement_users: Annotated[bool, 21]
+    start_summaries: Annotated[bool, 21]
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

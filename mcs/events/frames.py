@@ -15,7 +15,7 @@ from mcs.events.decisions import Decision
 from mcs.events.event import Count, LogPosition
 from mcs.events.observations import Observation
 
-SCHEMA: Final = 20
+SCHEMA: Final = 21
 """The version of the event schema that this version of mcs writes."""
 
 # Earlier releases defined these names, which must stay importable. Use `get_features` instead.

@@ -46,7 +46,7 @@ def test_a_frame_is_unchanged_by_encoding_and_decoding():
 
 def test_a_frame_is_encoded_as_one_line_of_json():
     assert codec.encode(frame(PodGone(uid="1"))) == (
-        b'{"schema":20,"cluster":"c1","epoch":0,"channel":"capacity","number":0,"previous":"",'
+        b'{"schema":21,"cluster":"c1","epoch":0,"channel":"capacity","number":0,"previous":"",'
         b'"at":"","events":[{"type":"pod.gone","uid":"1"}]}'
     )
 
