@@ -309,6 +309,7 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
         avoids: The target's nodes that are reserved for other pods, and that this pod must not use.
         claims: The names of the pod's claims for which the delegate mounts a guest claim.
         claim_uids: The UIDs of those claims in the source. Unknown UIDs are omitted.
+        user: The user who created the pod, according to its source.
     """
 
     digest: str
@@ -323,6 +324,7 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
     avoids: tuple[str, ...] = ()
     claims: tuple[str, ...] = ()
     claim_uids: tuple[str, ...] = ()
+    user: str = ""
 
     @property
     def in_place(self) -> bool:

@@ -171,7 +171,8 @@ def _describe_placement(
     name = style_pod_name(event.namespace, event.name)
     match event:
         case PodPlaced():
-            return build_text(verb("placed "), name, _describe_destination(event))
+            creator = quiet(f", created by {event.user}") if event.user else ""
+            return build_text(verb("placed "), name, _describe_destination(event), creator)
         case PodDeferred():
             reasons = describe_deferral_reasons(event.reasons, event.source)
             if event.recovery is not None and event.recovery.target:

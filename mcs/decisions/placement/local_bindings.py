@@ -10,7 +10,7 @@ import msgspec
 
 from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.cycle_budget import CycleBudget
-from mcs.decisions.placement.pod_decisions import build_pod_placed
+from mcs.decisions.placement.pod_decisions import build_pod_placed, get_placement_user
 from mcs.decisions.upkeep.withdrawals import build_withdrawal
 from mcs.events.decisions import Decision, TerminationCause
 from mcs.projections.placement import REJECTED, PlacementDesiredState
@@ -43,4 +43,6 @@ def _decide(state: State, proxy: Proxy) -> Decision | None:
     if is_refused and backoff is not None and backoff.until_ms > state.elapsed_ms:
         return None
     placed = build_pod_placed(proxy, NodeChoice(proxy.source, proxy.local_node), proxy.name)
-    return msgspec.structs.replace(placed, already_bound=True)
+    return msgspec.structs.replace(
+        placed, already_bound=True, user=get_placement_user(state, proxy)
+    )

@@ -10,7 +10,7 @@ from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.evaluation.evaluator import Evaluator
 from mcs.decisions.evaluation.preemption import PreemptionPlanner
 from mcs.decisions.evaluation.reserved import MAX_AVOIDED_NODES
-from mcs.decisions.placement.pod_decisions import build_pod_placed
+from mcs.decisions.placement.pod_decisions import build_pod_placed, get_placement_user
 from mcs.events.decisions import PodPlaced
 from mcs.names import PodKey, format_delegate_name
 from mcs.projections.equivalence import EquivalenceClass
@@ -68,19 +68,23 @@ class PlacementBuilder:
             avoids=avoids[:MAX_AVOIDED_NODES],
             claims=claims,
             claim_uids=claim_uids,
+            user=get_placement_user(self._state, proxy),
         )
 
     def shrink_to_fit_cycle(self, events: list[PodPlaced], budget: CycleBudget) -> list[PodPlaced]:
         """Shrink a group's placements if they exceed the size limit of a cycle.
 
-        Each pod then prefers its booked node, instead of listing the reserved nodes to avoid.
+        Each pod then prefers its booked node, instead of listing the reserved nodes to avoid. If
+        the placements are still too large, only the first placement of each user names that user.
         """
-        if not any(event.avoids for event in events) or budget.fits_empty_cycle(events):
-            return events
-        return [
-            msgspec.structs.replace(event, avoids=(), prefers_node=_is_real_node(event.node))
-            for event in events
-        ]
+        if any(event.avoids for event in events) and not budget.fits_empty_cycle(events):
+            events = [
+                msgspec.structs.replace(event, avoids=(), prefers_node=_is_real_node(event.node))
+                for event in events
+            ]
+        if any(event.user for event in events) and not budget.fits_empty_cycle(events):
+            events = _omit_repeated_users(events)
+        return events
 
     def _list_avoided(self, pods: EquivalenceClass, choice: NodeChoice) -> tuple[str, ...]:
         """Return the nodes of the chosen target that are reserved for other pods."""
@@ -102,6 +106,15 @@ class PlacementBuilder:
         if full_name in self._state.ledger.names or full_name in self._names:
             return format_delegate_name(proxy.source, key, salt=proxy.uid)
         return name
+
+
+def _omit_repeated_users(events: list[PodPlaced]) -> list[PodPlaced]:
+    named: set[str] = set()
+    shortened = []
+    for event in events:
+        shortened.append(msgspec.structs.replace(event, user="") if event.user in named else event)
+        named.add(event.user)
+    return shortened
 
 
 def _is_real_node(name: str) -> bool:

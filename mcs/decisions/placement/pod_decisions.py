@@ -10,9 +10,11 @@ from mcs.decisions.capacity.node_chooser import NodeChoice
 from mcs.decisions.constraints.consent import NO_ACCESS, SourceAccess
 from mcs.events.decisions import Excluded, PodDeferred, PodPlaced
 from mcs.events.groups import GroupRecovery
+from mcs.kubernetes.observations import MAX_USER_LENGTH
 from mcs.names import format_placement_id
 from mcs.projections.equivalence import VerdictsByCluster, WaitingReasons
 from mcs.projections.proxy import Proxy
+from mcs.projections.state import State
 
 MAX_DETAIL_LENGTH: Final = 2048
 """The maximum length of the text that is recorded to explain why a cluster is excluded."""
@@ -29,6 +31,7 @@ def build_pod_placed(
     avoids: tuple[str, ...] = (),
     claims: tuple[str, ...] = (),
     claim_uids: tuple[str, ...] = (),
+    user: str = "",
 ) -> PodPlaced:
     """Build the decision to run a pod as the delegate `delegate_name`, preempting any `victims`."""
     return PodPlaced(
@@ -49,7 +52,16 @@ def build_pod_placed(
         avoids=avoids,
         claims=claims,
         claim_uids=claim_uids,
+        user=user,
     )
+
+
+def get_placement_user(state: State, proxy: Proxy) -> str:
+    """Return the user to name in a pod's placement, or "" if the active schema names no users."""
+    if not state.features.placement_users:
+        return ""
+    # Agents limit the length too, but a faulty agent must not make a placement too large.
+    return state.backlog.users.get(proxy.uid, "")[:MAX_USER_LENGTH]
 
 
 def build_pod_deferred(
