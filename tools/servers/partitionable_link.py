@@ -1,4 +1,4 @@
-"""A TCP proxy on loopback that can simulate a network that drops all packets.
+"""A TCP proxy that can simulate a distant network, or a network that drops all packets.
 
     async with PartitionableLink(server.port) as link:  # Clients connect to link.port.
         link.silence()
@@ -11,17 +11,29 @@ accepted but get no response. Senders block once their buffers are full.
 import asyncio
 import contextlib
 import socket
+from collections import deque
 from collections.abc import Coroutine
 from types import TracebackType
 from typing import Any, Self
 
 
 class PartitionableLink:
-    """A TCP proxy from its own `port` to the loopback port `to`, which tests can partition."""
+    """A TCP proxy from its own `port` to the loopback port `to`, which tests can partition.
 
-    def __init__(self, to: int) -> None:
+    Args:
+        to: The port of the server.
+        host: The local address on which the proxy listens.
+        round_trip_s: The latency that the proxy adds. It does not limit the bandwidth.
+
+    Attributes:
+        received_bytes: The amount of data that the server has sent to clients.
+    """
+
+    def __init__(self, to: int, *, host: str = "127.0.0.1", round_trip_s: float = 0.0) -> None:
+        self.round_trip_s = round_trip_s
+        self.received_bytes = 0
         self._upstream_port = to
-        self._socket = socket.create_server(("127.0.0.1", 0), backlog=64)
+        self._socket = socket.create_server((host, 0), backlog=64)
         self.port: int = self._socket.getsockname()[1]
         self._tasks: set[asyncio.Task[None]] = set()
         self._forwarding = asyncio.Event()
@@ -95,21 +107,41 @@ class PartitionableLink:
                 )
                 writers.append(upstream_writer)
                 await asyncio.gather(
-                    _copy(reader, upstream_writer, forwarding),
-                    _copy(upstream_reader, writer, forwarding),
+                    self._copy(reader, upstream_writer, forwarding, is_response=False),
+                    self._copy(upstream_reader, writer, forwarding, is_response=True),
                 )
         finally:
             for stream in writers:
                 stream.transport.abort()
 
+    async def _copy(
+        self,
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
+        forwarding: asyncio.Event,
+        *,
+        is_response: bool,
+    ) -> None:
+        loop = asyncio.get_running_loop()
+        in_transit: deque[bytes] = deque()
 
-async def _copy(
-    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, forwarding: asyncio.Event
-) -> None:
-    while data := await reader.read(1 << 16):
+        # Timers with equal deadlines can fire in any order, so each one delivers the oldest data.
+        def deliver() -> None:
+            data = in_transit.popleft()
+            if not writer.is_closing():
+                writer.write(data)
+
+        while data := await reader.read(1 << 16):
+            await forwarding.wait()
+            if is_response:
+                self.received_bytes += len(data)
+            in_transit.append(data)
+            if self.round_trip_s:
+                loop.call_later(self.round_trip_s / 2, deliver)
+            else:
+                deliver()
+            await writer.drain()
+        # The peer must not see the end of the connection during a partition, or before the data.
         await forwarding.wait()
-        writer.write(data)
-        await writer.drain()
-    # The peer must not see the end of the connection during a partition.
-    await forwarding.wait()
-    raise ConnectionResetError
+        await asyncio.sleep(self.round_trip_s)
+        raise ConnectionResetError

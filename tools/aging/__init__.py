@@ -1,0 +1,1 @@
+"""Old event logs and distant clusters, for tests and benchmarks."""
