@@ -5,12 +5,13 @@
     cycle:45   the same, but selected by the cycle's number
     obs:678    observation 678, with every cycle that is based on an earlier observation
 
-Timestamps, cycle numbers and `based_on` never decrease, so positions are found by binary search.
-That takes about forty reads in a log of a million messages.
+Timestamps, cycle numbers and `based_on` never decrease, so `find_last_sequence` can search for
+them.
 """
 
 from __future__ import annotations
 
+import asyncio
 import re
 from datetime import UTC, tzinfo
 from enum import StrEnum
@@ -23,10 +24,10 @@ from mcs.events import codec
 from mcs.events.frames import DecisionFrame
 from mcs.log.reader import (
     StreamPositions,
-    find_last_matching_sequence,
     read_newest_timestamp_ns,
     read_timestamp_ns,
 )
+from mcs.log.search import find_last_sequence
 from mcs.ports import EventLog, StoredMessage, Stream
 from mcs.text.amounts import format_clock_time
 from mcs.text.times import parse_time_to_ns
@@ -131,12 +132,13 @@ async def include_resulting_decisions(
     consecutive periods therefore adds up to the usage of the whole period.
     """
     log_end = await StreamPositions.from_log(log)
-    observed = await find_last_matching_sequence(
-        log, Stream.OBSERVATIONS, log_end, lambda s: s.time_ns <= moment.time_ns
+    near = moment.ends
+    observed = await find_last_sequence(
+        log, Stream.OBSERVATIONS, log_end, _get_time_ns, moment.time_ns, near=near
     )
     observed = max(observed, moment.ends.observations)
-    decided = await find_last_matching_sequence(
-        log, Stream.DECISIONS, log_end, lambda s: _decode_frame(s).based_on <= observed
+    decided = await find_last_sequence(
+        log, Stream.DECISIONS, log_end, _decode_based_on, observed, near=near
     )
     return await _add_timestamps(log, StreamPositions(decided, observed), moment.time_ns)
 
@@ -150,11 +152,9 @@ async def _resolve_time(
         raise NoSuchMoment(
             f"{when} UTC is in the future: the log ends at {_format_log_time(newest)}"
         )
-    decision = await find_last_matching_sequence(
-        log, Stream.DECISIONS, ends, lambda s: s.time_ns <= time_ns
-    )
-    observed = await find_last_matching_sequence(
-        log, Stream.OBSERVATIONS, ends, lambda s: s.time_ns <= time_ns
+    decision, observed = await asyncio.gather(
+        find_last_sequence(log, Stream.DECISIONS, ends, _get_time_ns, time_ns),
+        find_last_sequence(log, Stream.OBSERVATIONS, ends, _get_time_ns, time_ns),
     )
     if decision and (frame := await read_decision_frame(log, decision)).index + 1 < frame.count:
         # The cycle was only partly stored at the requested time, so go back to the end of the
@@ -186,8 +186,8 @@ async def _resolve_decision(
 
 
 async def _resolve_cycle(log: EventLog, number: int, ends: StreamPositions) -> ResolvedPointInTime:
-    last = await find_last_matching_sequence(
-        log, Stream.DECISIONS, ends, lambda s: _decode_frame(s).cycle <= number
+    last = await find_last_sequence(
+        log, Stream.DECISIONS, ends, lambda stored: _decode_frame(stored).cycle, number
     )
     if last:
         frame = await read_decision_frame(log, last)
@@ -202,9 +202,7 @@ async def _resolve_observation(
     log: EventLog, number: int, ends: StreamPositions
 ) -> ResolvedPointInTime:
     await _check_sequence(log, Stream.OBSERVATIONS, number, ends, "observation")
-    last = await find_last_matching_sequence(
-        log, Stream.DECISIONS, ends, lambda s: _decode_frame(s).based_on < number
-    )
+    last = await find_last_sequence(log, Stream.DECISIONS, ends, _decode_based_on, number - 1)
     return await _add_timestamps(log, StreamPositions(last, number))
 
 
@@ -242,6 +240,14 @@ async def read_decision_frame(log: EventLog, sequence: int) -> DecisionFrame:
     if stored is None:
         raise LogLost(f"decision {sequence} is missing from the log")
     return _decode_frame(stored)
+
+
+def _get_time_ns(stored: StoredMessage) -> int:
+    return stored.time_ns
+
+
+def _decode_based_on(stored: StoredMessage) -> int:
+    return _decode_frame(stored).based_on
 
 
 def _decode_frame(stored: StoredMessage) -> DecisionFrame:
