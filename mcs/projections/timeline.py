@@ -45,12 +45,16 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True):
         gap_ms: The typical interval between two samples.
         begins_ms: The start time of the log, even if that part is not read yet. It is 0 if the log
             is empty.
+        read_since_ms: The time from which the log has been read, or 0 if all of it has been read.
+        lost_at_start: The clusters that were already lost or removed before the first mark.
     """
 
     samples: list[msgspec.Raw]
     marks: list[ClusterTimelineMarker]
     gap_ms: int
     begins_ms: int
+    read_since_ms: int = 0
+    lost_at_start: list[str] = []
 
 
 class SampleSeries:

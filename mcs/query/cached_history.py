@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from mcs.log.points_in_time import ResolvedPointInTime, include_resulting_decisions
+from mcs.log.reader import StreamPositions
 from mcs.ports import Stream
 from mcs.projections.state import State
 from mcs.projections.timeline import Timeline
@@ -34,7 +35,6 @@ from mcs.text.styled_text import to_plain_text
 
 _NS_PER_MS: Final = 1_000_000
 _PROGRESS_S: Final = 0.2
-_RETRY_S: Final = 1.0
 
 
 class PeriodUsage(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,7 +55,7 @@ class DecisionSummary(msgspec.Struct, frozen=True, kw_only=True):
 class CachedHistory:
     """Fast queries about past states, answered from an in-memory cache that `follow` fills.
 
-    A query waits until the part of the log that it needs has been read.
+    A query makes the cache read the part of the log that the query needs, and waits for that.
 
     Attributes:
         cache: The cache, which also has the current state and reports its changes.
@@ -109,7 +109,7 @@ class CachedHistory:
         return await collector.read_rows(self._reader.log)
 
     async def timeline(self, period: tuple[str, str] | None = None) -> Timeline:
-        """Return the timeline of the whole log, or a more detailed one of a period."""
+        """Return the timeline that has been read so far, or read that of a period."""
         if period is None:
             return self.cache.get_timeline()
         return await self.cache.read_detailed_timeline(*await self._reader.locate_period(*period))
@@ -139,9 +139,22 @@ class CachedHistory:
             backward: Whether to find the preceding decision.
         """
         moment = await self._reader.locate_point_in_time(at)
+        await self.cache.read_back_to(moment.ends)
+        while True:
+            since, is_complete = self.cache.read_since, self.cache.is_complete
+            found = await self._find_decision(scope, moment, since, backward=backward)
+            if found is not None or is_complete or not backward:
+                return found
+            await self.cache.read_older_segment(since)
+
+    async def _find_decision(
+        self, scope: str, moment: ResolvedPointInTime, since: StreamPositions, *, backward: bool
+    ) -> DecisionSummary | None:
+        """Search the decisions after `since` as `next_decision` describes."""
         sequences = {
             sequence
             for _, sequence in self.cache.find_messages(build_cluster_or_namespace_key(scope))
+            if sequence > since.decisions
         }
         for sequence in sorted(sequences, reverse=backward):
             if (sequence <= moment.ends.decisions) != backward:
@@ -179,9 +192,11 @@ class CachedHistory:
         """
         key = parse_namespaced_pod_name(pod) if isinstance(pod, str) else pod
         moment = await self._reader.locate_point_in_time(at)
+        await self.current_state()
         while True:
+            since, is_complete = self.cache.read_since, self.cache.is_complete
             try:
-                return await PodExplainer(self._reader.log, self.cache, moment, at).explain(
+                pods = await PodExplainer(self._reader.log, self.cache, moment, at).explain(
                     key,
                     cluster,
                     with_forecast=with_forecast,
@@ -189,8 +204,13 @@ class CachedHistory:
                     compare=compare,
                 )
             except NotInLog:
-                if self.cache.fraction_read == 1:
+                if is_complete:
                     raise
-            # The pod was not found, but the cache is still reading the log. Wait and try again,
-            # because the pod's events might be in the unread part.
-            await asyncio.sleep(_RETRY_S)
+                # The pod may have been deleted before the part of the log that has been read.
+                await self.cache.read_older_segment(since)
+                continue
+            # The answer does not wait for a pod's older events. The web UI repeats its request when
+            # the cache has read them.
+            if any(self.cache.lacks_older_events(each.explanation.uid) for each in pods):
+                await self.cache.request_older_segment()
+            return pods

@@ -193,7 +193,11 @@ class _Backend:
         is_recent = time.monotonic() - self._last_message_s < _LIVE_TIMEOUT_S
         live = is_recent and not missing and not self._source.folder
         return LogReadStatus(
-            live=live, read=cache.fraction_read, missing=missing, reader=self._reader
+            live=live,
+            read=cache.fraction_read,
+            read_since_ms=cache.read_since_ms,
+            missing=missing,
+            reader=self._reader,
         )
 
     async def status_at(self, query: Mapping[str, str]) -> bytes:
@@ -202,7 +206,7 @@ class _Backend:
         return msgspec.json.encode(await history.web_view(query.get("at", "")))
 
     async def timeline(self, query: Mapping[str, str]) -> bytes:
-        """Return the whole timeline, or the period between `from` and `to` in more detail."""
+        """Return the timeline that has been read so far, or read the one from `from` to `to`."""
         history = await self.wait_for_history()
         return msgspec.json.encode(await history.timeline(_get_period(query) if query else None))
 

@@ -21,7 +21,8 @@ class LogReadStatus(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         live: Whether new events are arriving.
-        read: The fraction of the log that has been read, from 0 to 1.
+        read: The progress in reading the part of the log that is needed, from 0 to 1.
+        read_since_ms: The Unix time from which the log has been read, or 0 if all of it has been.
         missing: The reason why the log is unavailable, or "".
         reader: The identity that reads the log, or "" if no credentials are needed.
     """
@@ -30,6 +31,7 @@ class LogReadStatus(msgspec.Struct, frozen=True, kw_only=True):
     read: float
     missing: str
     reader: str = ""
+    read_since_ms: int = 0
 
 
 class WebUiUpdateBroadcaster:

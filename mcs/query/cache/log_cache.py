@@ -1,9 +1,10 @@
 """An in-memory cache that returns the state at any position within a fraction of a second.
 
 The cache first builds the current state from the scheduler's newest snapshot, and keeps it up to
-date. It then reads the older part of the log in segments, newest first. Each segment runs from a
-snapshot to the beginning of the next segment, and the oldest one begins with the log. The `segment`
-module describes what is kept of each.
+date. It reads older parts of the log only when a query needs them, so the cost of a start does not
+depend on the age of the log. These parts are read in segments, newest first. Each segment runs from
+a snapshot to the beginning of the next segment, and the oldest one begins with the log. The
+`segment` module describes what is kept of each.
 
 The cache has a limited size, and drops data that was trimmed from the log.
 """
@@ -66,7 +67,8 @@ class LogCache:
 
     Attributes:
         state: The newest state that was folded.
-        current: Whether `state` has caught up with the end of the log.
+        is_current: Whether `state` has caught up with the end of the log.
+        read_since: The position after which the cache has read every message.
         changed: An event that is set at the next change, and is then replaced by a new event.
     """
 
@@ -88,6 +90,7 @@ class LogCache:
         """
         self.state = State()
         self.is_current = False
+        self.read_since = StreamPositions(0, 0)
         self.changed = asyncio.Event()
         self._log = log
         self._snapshots = snapshots
@@ -101,25 +104,80 @@ class LogCache:
         # Each segment caches one contiguous part of the log. The list is ordered oldest first,
         # although the segments are read newest first.
         self._segments: list[CachedLogSegment] = []
-        self._is_complete = False
+        self._read_since_ms = 0
+        self._older_pod_uids: frozenset[str] = frozenset()
+        self._is_rest_unreadable = False
+        # The oldest position that a query has needed, and an event that announces a new need.
+        self._wanted: StreamPositions | None = None
+        self._wants_more = asyncio.Event()
+        # The position at which the reading for the waiting queries began, to measure its progress.
+        self._progress_origin = 0
         self._present: LogSegmentIndexer | None = None
         self._recent: StateWithResourceUsage | None = None
         self._fold_lock = asyncio.Lock()
 
     @property
+    def is_complete(self) -> bool:
+        """Whether the cache has read the log as far back as the log can be folded."""
+        reaches_head = self.read_since.decisions <= self._head.decisions
+        return self.is_current and (reaches_head or self._is_rest_unreadable)
+
+    @property
+    def read_since_ms(self) -> int:
+        """The Unix time of `read_since`, or 0 if no older messages are left to read."""
+        return 0 if self.is_complete else self._read_since_ms
+
+    @property
     def fraction_read(self) -> float:
-        """The fraction of the log that was read, which is 1 only when reading is complete."""
-        if self._is_complete:
+        """The progress in reading the messages that are needed, which is 1 if all are read."""
+        if not self._segments:
+            return 0.0
+        if self.is_current and not self._is_reading_needed():
             return 1.0
-        read = sum(segment.reached - segment.begin.total_messages for segment in self._segments)
-        return min(0.999, read / max(1, self.state.position - self._head.total_messages))
+        oldest = self._segments[0]
+        begin = oldest.begin.total_messages
+        if not self.is_current:
+            return min(0.999, (oldest.reached - begin) / max(1, self._progress_origin - begin))
+        assert self._wanted is not None
+        since = self.read_since.total_messages
+        read = self._progress_origin - since + (oldest.reached - begin if begin < since else 0)
+        goal = max(self._head.total_messages, min(begin, self._wanted.total_messages))
+        return min(0.999, read / max(1, self._progress_origin - goal))
+
+    def has_read(self, position: StreamPositions) -> bool:
+        """Return whether the cache has read all messages after a position that the log has."""
+        return self.is_complete or (self.is_current and self.read_since.is_at_or_before(position))
+
+    def lacks_older_events(self, uid: str) -> bool:
+        """Return whether an elected pod has events before `read_since` that can still be read."""
+        return not self.is_complete and uid in self._older_pod_uids
+
+    async def read_back_to(self, position: StreamPositions) -> None:
+        """Wait until the cache has read the messages after a position.
+
+        The cache continues to read if the caller is cancelled, so a repeated query waits less.
+        """
+        await self._request(position)
+        while not self.has_read(position):
+            await self.changed.wait()
+
+    async def read_older_segment(self, position: StreamPositions) -> None:
+        """Wait until the cache has read the segment before `position`, a value of `read_since`."""
+        await self.read_back_to(_step_back(position))
+
+    async def request_older_segment(self) -> None:
+        """Start reading the segment before `read_since`, without waiting for it."""
+        await self._request(_step_back(self.read_since))
 
     def switch_log_connection(self, log: EventLog, snapshots: Snapshots | None) -> None:
         """Switch to a new connection to the same log. Call `follow` again afterwards."""
         self._log, self._snapshots = log, snapshots
 
     async def follow(self, *, live: bool) -> None:
-        """Read the log into the cache. With `live`, keep reading new messages until cancelled.
+        """Read the log into the cache.
+
+        With `live`, read the present, and then read new messages and the older messages that
+        queries need until cancelled. Without `live`, read the whole log and return.
 
         Raises:
             LogLost: The log was replaced, has lost its end, or cannot be folded.
@@ -134,6 +192,8 @@ class LogCache:
             self._spacing.gap_ms = max(_MIN_SAMPLE_GAP_MS, past_ms // _INITIAL_SAMPLES)
             self._present = await self._begin_segment(ends)
             self.state = self._present.state
+            self._progress_origin = ends.total_messages
+            self._record_read(self._present)
         reading = [asyncio.create_task(self._follow(self._present, ends, live=live))]
         reading.append(asyncio.create_task(self._fill(live=live)))
         try:
@@ -158,31 +218,27 @@ class LogCache:
     async def read_usage(self, moment: ResolvedPointInTime) -> UsageTotals:
         """Return the cumulative resource usage of pods up to a point in time.
 
-        Only the difference between two results is meaningful, because the log may have been
-        trimmed.
+        Only the difference between two results is meaningful, because the totals are relative to
+        the position at which the cache started.
 
         Raises:
             LogLost: The log was replaced, or cannot be folded up to the position.
             Unavailable: The log cannot be read.
         """
-        while not self._is_complete and len(self._segments) > 1:
-            if moment.ends.total_messages >= self._segments[1].begin.total_messages:
-                # The cache loads the log in segments, and only the oldest segment (index 0) can
-                # still be loading. The requested time lies in a newer segment, so there is no need
-                # to wait.
-                break
-            await self.changed.wait()
+        await self.read_back_to(moment.ends)
         metered = await self._fold_to(moment.ends)
         sums = metered.usage.get_totals(max(moment.time_ns, metered.state.now_ns) // 1_000_000)
+        # Count back from the newest segment, so that a result does not depend on how many older
+        # segments have been read.
         for segment in self._segments:
-            if segment.begin.total_messages < metered.segment.begin.total_messages:
-                sums = add_usage_totals(sums, segment.used)
+            if segment.begin.total_messages >= metered.segment.begin.total_messages:
+                sums = add_usage_totals(sums, segment.used, -1)
         return sums
 
     def get_timeline(self, from_ms: int = 0, to_ms: int = 2**62) -> Timeline:
         """Return the timeline of pod counts and cluster changes between two Unix times.
 
-        By default, the timeline covers the whole log.
+        The timeline covers only the part of the log that has been read.
         """
         texts = [
             text
@@ -196,6 +252,8 @@ class LogCache:
             marks=[mark for mark in marks if from_ms <= mark.time_ms <= to_ms][-MAX_MARKS:],
             gap_ms=self._spacing.gap_ms * (-(-len(texts) // max(1, len(samples)))),
             begins_ms=self._begins_ms,
+            read_since_ms=self.read_since_ms,
+            lost_at_start=self._segments[0].lost_at_start if self._segments else [],
         )
 
     async def read_detailed_timeline(
@@ -209,6 +267,7 @@ class LogCache:
             LogLost: The period cannot be folded.
             Unavailable: The log cannot be read.
         """
+        await self.read_back_to(begin.ends)
         from_ms, to_ms = begin.time_ns // 1_000_000, end.time_ns // 1_000_000
         line, kept = self.get_timeline(from_ms, to_ms), self._find_packed_before(begin.ends)
         if (
@@ -229,7 +288,8 @@ class LogCache:
     def find_messages(self, key: str) -> list[tuple[Stream, int]]:
         """Return the stream and the sequence of each message that is indexed under `key`.
 
-        `MessageIndex` describes the keys. The result can include false matches.
+        `MessageIndex` describes the keys. The result can include false matches. It is complete only
+        for the messages after `read_since`.
         """
         return [message for segment in self._segments for message in segment.index.find(key)]
 
@@ -252,9 +312,38 @@ class LogCache:
             default=None,
         )
 
+    async def _wait_until_current(self) -> None:
+        while not self.is_current:
+            await self.changed.wait()
+
+    async def _request(self, position: StreamPositions) -> None:
+        """Make `follow` read the messages after a position, unless it has already read them."""
+        await self._wait_until_current()
+        if self.has_read(position):
+            return
+        if self._is_reading_needed():
+            assert self._wanted is not None
+            position = StreamPositions(*map(min, position, self._wanted))
+        else:
+            self._progress_origin = self.read_since.total_messages
+        self._wanted = position
+        self._wants_more.set()
+        self._notify()
+
+    def _is_reading_needed(self) -> bool:
+        return self._wanted is not None and not self.has_read(self._wanted)
+
+    def _record_read(self, oldest: LogSegmentIndexer) -> None:
+        self.read_since = oldest.segment.begin
+        self._read_since_ms = oldest.segment.begin_ms
+        self._older_pod_uids = oldest.initial_pod_uids
+
     async def _fold_to(self, position: StreamPositions) -> StateWithResourceUsage:
         """Return the state at a position, by folding from the nearest earlier cached state."""
-        while not (self._is_complete or any(each.covers(position) for each in self._segments)):
+        await self._request(position)
+        while not (
+            self.has_read(position) or any(each.covers(position) for each in self._segments)
+        ):
             await self.changed.wait()
         async with self._fold_lock:
             await self._refresh_bounds()
@@ -293,6 +382,9 @@ class LogCache:
                 await streams.fold_observations_up_to(ends.observations)
             indexer.sample_state_if_due()
             self.is_current = True
+            if not live:
+                # Request the rest now, so that `fraction_read` is not 1 in the meantime.
+                await self._request(StreamPositions(0, 0))
             self._notify()
             while live:
                 # Wait briefly for new decisions. Folding a decision also folds the observations
@@ -307,30 +399,33 @@ class LogCache:
             await streams.close()
 
     async def _fill(self, *, live: bool) -> None:
-        """Read the older parts of the log into the cache, newest part first.
+        """Read the older parts of the log that are needed.
 
-        With `live`, then check regularly whether the log was trimmed.
+        With `live`, wait for further needs, and check regularly whether the log was trimmed.
         """
-        while not self.is_current:
-            await self.changed.wait()
-        while not self._is_complete:
-            ends = self._segments[0].begin
+        await self._wait_until_current()
+        await self._read_needed_segments()
+        while live:
             try:
-                if ends.decisions > self._head.decisions:
-                    await self._read_before(ends)
-                else:
-                    self._is_complete = True
+                async with asyncio.timeout(_TRIM_CHECK_S):
+                    await self._wants_more.wait()
+            except TimeoutError:
+                with contextlib.suppress(Unavailable):
+                    await self._refresh_bounds()
+            self._wants_more.clear()
+            await self._read_needed_segments()
+
+    async def _read_needed_segments(self) -> None:
+        while self._is_reading_needed():
+            try:
+                await self._read_before(self.read_since)
             except (LogLost, NewerFormat):
                 # The older part of the log cannot be folded, usually because it was trimmed and no
                 # snapshot of that time is left. Stop reading older messages.
-                self._is_complete = True
+                self._is_rest_unreadable = True
             except Unavailable:
                 await asyncio.sleep(_RETRY_S)
-        self._notify()
-        while live:
-            await asyncio.sleep(_TRIM_CHECK_S)
-            with contextlib.suppress(Unavailable):
-                await self._refresh_bounds()
+            self._notify()
 
     async def _read_before(self, position: StreamPositions) -> None:
         """Cache the part of the log between `position` and the last snapshot before it."""
@@ -341,6 +436,7 @@ class LogCache:
             await self._read(streams, position)
             await streams.fold_observations_up_to(position.observations)
             indexer.record_segment_end()
+            self._record_read(indexer)
         except BaseException:
             # Discard the partly read segment of the log, because the next attempt reads the whole
             # segment again.
@@ -425,11 +521,17 @@ class LogCache:
             for segment, packed in kept[1::2]:
                 segment.kept.remove(packed)
             self._spacing.messages *= 2
-        if sum(segment.samples.size for segment in self._segments) > MAX_TIMELINE_BYTES:
-            for segment in self._segments:
-                segment.samples.drop_every_second_sample()
+        series = [segment.samples for segment in self._segments]
+        while sum(each.size for each in series if len(each.times) > 1) > MAX_TIMELINE_BYTES:
+            for each in series:
+                each.drop_every_second_sample()
             self._spacing.gap_ms *= 2
         surplus = sum(len(segment.index) for segment in self._segments) - self._max_index_entries
         if surplus > 0:
             oldest = next(segment for segment in self._segments if len(segment.index))
             oldest.index.drop_oldest_entries(surplus + self._max_index_entries // 10)
+
+
+def _step_back(position: StreamPositions) -> StreamPositions:
+    """Return a position just before the beginning of a segment, which lies in the older segment."""
+    return StreamPositions(position.decisions - 1, position.observations)

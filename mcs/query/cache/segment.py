@@ -57,6 +57,8 @@ class CachedLogSegment:
 
     Attributes:
         begin: The position after which the segment begins.
+        begin_ms: The Unix time of `begin`.
+        lost_at_start: The clusters that were lost or removed at `begin`.
         reached: The position up to which the segment was read, as the sum of both sequences.
         samples: The samples of the timeline.
         marks: The changes of clusters that the timeline shows.
@@ -73,6 +75,8 @@ class CachedLogSegment:
         seconds.
         """
         self.begin = StreamPositions(0, 0)
+        self.begin_ms = 0
+        self.lost_at_start: list[str] = []
         self.reached = 0
         self.spacing = spacing
         self.samples = SampleSeries()
@@ -102,7 +106,7 @@ class CachedLogSegment:
 
         The result is False for a position before the beginning of the segment.
         """
-        return self.begin.total_messages <= position.total_messages <= self.reached
+        return self.begin.is_at_or_before(position) and position.total_messages <= self.reached
 
     def drop_trimmed_data(
         self, last_trimmed_position: StreamPositions, oldest_message_ms: int
@@ -147,6 +151,9 @@ class LogSegmentIndexer(Listener):
     """A listener that fills the cache for one segment of the log while it is folded.
 
     It records timeline samples, the message index and compressed states.
+
+    Attributes:
+        initial_pod_uids: The elected pods that already existed when the segment began.
     """
 
     def __init__(self, metered: StateWithResourceUsage) -> None:
@@ -154,6 +161,7 @@ class LogSegmentIndexer(Listener):
         self._metered = metered
         self.state = metered.state
         self.segment = metered.segment
+        self.initial_pod_uids = frozenset(self.state.backlog.proxies)
         # For each cluster, the condition that the timeline showed last, such as "is lost".
         self._conditions: dict[str, str] = {}
         self._packed_position = self._digested_position = 0
@@ -169,6 +177,12 @@ class LogSegmentIndexer(Listener):
         """
         state = self.state
         self.segment.begin = StreamPositions.from_state(state)
+        self.segment.begin_ms = state.now_ns // 1_000_000
+        self.segment.lost_at_start = [
+            name
+            for name, member in state.membership.members.items()
+            if member.lost or member.removed
+        ]
         self.segment.reached = self._digested_position = state.position
         self._conditions = {
             name: _describe_condition(member) for name, member in state.membership.members.items()

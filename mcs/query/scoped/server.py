@@ -24,9 +24,10 @@ from mcs.query.errors import NotInLog
 from mcs.query.history import History
 from mcs.query.pods.references import PodOrWorkload
 from mcs.query.scoped.answers import QueryScope, build_response, compute_response, describe_failure
+from mcs.query.scoped.deleted_pods import find_deleted_pods
 from mcs.query.scoped.messages import QUERY_TYPES, AskQuery, ScopedQuery, WhyQuery
 from mcs.query.scoped.slots import QuerySlots, TooManyQueries
-from mcs.query.why.last_run import LastRunFinder, answer_for_last_run
+from mcs.query.why.last_run import answer_for_last_run
 from mcs.runtime.control.queries import (
     QUERIES,
     QUERY_TIME_LIMIT_S,
@@ -145,29 +146,40 @@ class QueryServer:
                     )
                 )
                 if isinstance(query, WhyQuery) and _is_not_found(encoded):
-                    return await self._explain_last_run(scope, query, moment) or encoded
+                    return await self._explain_last_run(scope, query, moment, encoded)
                 return encoded
         except TimeoutError:
             _logger.warning("stopped a query from %s at the time limit", scope)
             return msgspec.msgpack.encode(self._describe_timeout(query))
 
     async def _explain_last_run(
-        self, scope: QueryScope, query: WhyQuery, moment: ResolvedPointInTime
+        self, scope: QueryScope, query: WhyQuery, moment: ResolvedPointInTime, not_found: bytes
     ) -> bytes:
-        """Return the response about deleted pods, or no bytes if the log has no such pods."""
+        """Return the response about deleted pods, or `not_found` if the log has no such pods."""
         reference = PodOrWorkload(namespace=scope.namespace or "", name=query.name, kind=query.kind)
-        finder = LastRunFinder(self._history.reader.log, self._cached.cache, moment)
-        pods = await finder.find(reference, scope.source, scope.oldest_pod_ns)
+        log, cache = self._history.reader.log, self._cached.cache
+        pods = await find_deleted_pods(log, cache, moment, scope, reference)
+        if pods is None:
+            problem = msgspec.msgpack.decode(not_found, type=QueryResponse).error
+            note = (
+                "If it was deleted, repeat the command in a minute: the query server is still "
+                f"reading the events from before {format_iso_time(cache.read_since_ms * 10**6)}"
+            )
+            return msgspec.msgpack.encode(build_error_response(NotInLog, f"{problem}\n{note}"))
         if not pods:
-            return b""
+            return not_found
         return msgspec.msgpack.encode(
             build_response(lambda: answer_for_last_run(reference, pods, moment.time_ns), query)
         )
 
     def _describe_timeout(self, query: ScopedQuery) -> QueryResponse:
         remedy = "try again, or ask about fewer pods"
-        if query.at and self._cached.cache.fraction_read < 1:
-            remedy = "the server is still reading the older part of the log, so try again later"
+        fraction = self._cached.cache.fraction_read
+        if query.at and fraction < 1:
+            remedy = (
+                f"the server is still reading the older part of the log ({int(fraction * 100)}% "
+                "done), so try again later"
+            )
         return build_error_response(
             Unavailable,
             f"the query exceeded the time limit of {MAX_RUNNING_TIME_S} seconds: {remedy}",

@@ -79,18 +79,17 @@ async def test_each_cached_state_equals_the_state_that_the_scheduler_had():
     await check_moments(log, past)
 
 
-async def test_the_cache_reads_the_newest_part_of_the_log_first_and_the_oldest_last():
+async def test_a_live_cache_reads_the_log_only_as_far_back_as_a_query_needs():
     log = WorldLog(history()).connection
     cycles = await cycles_of(log)
     past = LogCache(log, await snapshots_at(log, cycles[8], cycles[20]), InlineFork())
-    seen = []
     following = asyncio.create_task(past.follow(live=True))
-    while past.fraction_read < 1.0:
-        await past.changed.wait()
-        if past.is_current:
-            assert past.state.position == (await StreamPositions.from_log(log)).total_messages
-            seen.append(past._segments[0].begin.decisions)
-    assert list(dict.fromkeys(seen)) == [cycles[20].decisions, cycles[8].decisions, 0]
+    for asked, read_since in (25, cycles[20]), (12, cycles[8]), (15, cycles[8]), (3, (0, 0)):
+        await past.at(cycles[asked])
+        await asyncio.sleep(120)
+        assert past.read_since == read_since
+        assert past.fraction_read == 1
+        assert past.is_complete == (past.get_timeline().read_since_ms == 0) == (asked == 3)
 
     await check_moments(log, past)
     whole = LogCache(log, None, InlineFork())
@@ -102,6 +101,44 @@ async def test_the_cache_reads_the_newest_part_of_the_log_first_and_the_oldest_l
     assert past.get_timeline().begins_ms == whole.get_timeline().begins_ms == 1_700_000_000_000
     following.cancel()
     await asyncio.wait([following])
+
+
+async def test_the_cache_finishes_reading_for_a_cancelled_query_and_reports_its_progress():
+    log = WorldLog(history()).connection
+    cycles = await cycles_of(log)
+    past = LogCache(log, await snapshots_at(log, cycles[25]), InlineFork())
+    following = asyncio.create_task(past.follow(live=True))
+    await past.at(cycles[27])
+    asked = asyncio.create_task(past.at(cycles[3]))
+    fractions = []
+    while not past.is_complete:
+        await past.changed.wait()
+        asked.cancel()
+        fractions.append(past.fraction_read)
+    following.cancel()
+    await asyncio.wait([following, asked])
+
+    assert asked.cancelled()
+    assert fractions == sorted(fractions)
+    assert any(0 < each < 0.9 for each in fractions)
+    assert fractions[-1] == 1
+
+
+async def test_usage_does_not_depend_on_how_much_was_read_between_its_two_ends():
+    log = WorldLog(history()).connection
+    cycles = await cycles_of(log)
+    past = LogCache(log, await snapshots_at(log, cycles[8], cycles[20]), InlineFork())
+    following = asyncio.create_task(past.follow(live=True))
+    moment = ResolvedPointInTime(ends=cycles[25], time_ns=0, decided_ns=0)
+
+    before = await past.read_usage(moment)
+    await past.read_back_to(cycles[0])
+    after = await past.read_usage(moment)
+    following.cancel()
+    await asyncio.wait([following])
+
+    assert to_usage_hours(before) != []
+    assert to_usage_hours(add_usage_totals(after, before, -1)) == []
 
 
 def decoded(past, *span):

@@ -10,8 +10,10 @@ export const live = {
   snapshot: null,
   // Whether new events are arriving at the server.
   isLive: false,
-  // The fraction of the event log that the server has read, from 0 to 1.
+  // The server's progress in reading the part of the event log that is needed, from 0 to 1.
   fractionRead: 0,
+  // The time from which the server has read the event log, in Unix ms, or 0 if it has read all.
+  readSinceMs: 0,
   // The reason why the server cannot read the event log, or "".
   logProblem: "",
   // The identity with which the server reads the event log, or "".
@@ -29,6 +31,9 @@ export const getLogEnd = () => live.snapshot?.time_ms ?? 0;
 
 // Return a number that increases shortly after the current state has changed.
 export const getLiveRevision = () => revision;
+
+// Return a value that changes when the server has read an older part of the event log.
+export const getReadRevision = () => `${live.fractionRead === 1} ${live.readSinceMs}`;
 
 function scheduleRevision() {
   revisionTimer ??= setTimeout(() => {
@@ -54,6 +59,7 @@ function applyUpdate(event) {
     snapshot: mergeSnapshot(live.snapshot, update.picture),
     isLive: update.live,
     fractionRead: update.read,
+    readSinceMs: update.read_since_ms ?? 0,
     logProblem: update.missing,
     reader: update.reader,
     isConnected: true,

@@ -1,10 +1,11 @@
-// The numbers of running and pending pods over the whole event log, and the changes of clusters.
+// The numbers of running and pending pods and the changes of clusters, in the part of the event log
+// that the server has read.
 import { createLookup } from "./api.js";
-import { getLiveRevision, getLogEnd, live } from "./live.js";
+import { getLiveRevision, getLogEnd, getReadRevision, live } from "./live.js";
 
 // The maximum time by which the timeline may lag behind the event log.
 const MAX_LAG_MS = 20000;
-const EMPTY_TIMELINE = { samples: [], marks: [], gap_ms: 0, begins_ms: 0 };
+const EMPTY_TIMELINE = { samples: [], marks: [], gap_ms: 0, begins_ms: 0, lost_at_start: [] };
 
 const lookUpTimeline = createLookup("line");
 let timeline = EMPTY_TIMELINE;
@@ -15,7 +16,7 @@ export function getTimeline() {
   if (!live.snapshot) return timeline;
   const lagMs = getLogEnd() - (timeline.samples.at(-1)?.[0] ?? 0);
   if (lagMs >= Math.min(timeline.gap_ms, MAX_LAG_MS)) revision = getLiveRevision();
-  timeline = lookUpTimeline({}, `${revision} ${live.fractionRead === 1}`).data ?? timeline;
+  timeline = lookUpTimeline({}, `${revision} ${getReadRevision()}`).data ?? timeline;
   return timeline;
 }
 

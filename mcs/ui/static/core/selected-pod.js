@@ -1,6 +1,6 @@
 // The explanation and the events of the pod whose details are open.
 import { createLookup } from "./api.js";
-import { getLiveRevision, live } from "./live.js";
+import { getLiveRevision, getReadRevision } from "./live.js";
 import { redraw } from "./redraw.js";
 import { getSelectedPod, onRouteChange, route } from "./router.js";
 import { getRevision, getTimeParameters } from "./selected-time.js";
@@ -42,7 +42,7 @@ export function explainSelectedPod() {
 export function listPodEvents() {
   const { explanation } = explainSelectedPod();
   if (!getTimeParameters().at) return explanation?.events ?? [];
-  const revision = `${live.fractionRead === 1} ${getLiveRevision()}`;
+  const revision = `${getReadRevision()} ${getLiveRevision()}`;
   const latest = readPod(lookUpAtPresent, {}, revision).explanation;
   // A newer pod may have taken over the name since the selected time.
   const isSamePod = latest && (!explanation || explanation.uid === latest.uid);

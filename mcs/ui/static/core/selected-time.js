@@ -1,6 +1,6 @@
 // The time that the user has selected, and the state of the federation at that time.
 import { createLookup, fetchJson, toTimestamp } from "./api.js";
-import { getLiveRevision, getLogEnd, live } from "./live.js";
+import { getLiveRevision, getLogEnd, getReadRevision, live } from "./live.js";
 import { getLogStart, getTimeline } from "./log-timeline.js";
 import { linkTo, navigate, onRouteChange, route } from "./router.js";
 
@@ -56,7 +56,7 @@ export function getTimeParameters() {
 
 // Return a value that changes whenever a response for the selected time may be out of date.
 export function getRevision() {
-  return `${live.fractionRead === 1} ${getTimeParameters().at ? "" : getLiveRevision()}`;
+  return `${getReadRevision()} ${getTimeParameters().at ? "" : getLiveRevision()}`;
 }
 
 function formatLinkTime(ms) {

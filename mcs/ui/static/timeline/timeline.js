@@ -17,7 +17,7 @@ import {
   togglePlayback,
 } from "./playback.js";
 import {
-  getChosenLength, getDetailedTimeline, getVisibleRange, moveToTime, setChosenLength,
+  getChosenLength, getDetailedTimeline, getVisibleRange, moveToTime, setChosenLength, showsReadPart,
 } from "./visible-range.js";
 import { renderZonePicker } from "./zone-picker.js";
 
@@ -86,13 +86,14 @@ function renderRangeSelect() {
   if (chosen < Infinity && !ranges.some(([seconds]) => seconds === chosen)) {
     ranges.push([chosen, formatDuration(chosen * 1000)]);
   }
+  const readPart = live.readSinceMs ? [["", "Read so far"]] : [];
   return html`<label class="timeline-range">
     <span>Range</span>
     ${renderSelect({
       label: "Range of the timeline",
-      options: [[Infinity, "All"], ...ranges],
-      selected: chosen,
-      onSelect: (seconds) => setChosenLength(seconds === "Infinity" ? null : seconds),
+      options: [...readPart, [Infinity, "All"], ...ranges],
+      selected: showsReadPart() ? "" : chosen,
+      onSelect: (seconds) => setChosenLength(seconds === "Infinity" ? "all" : seconds || null),
     })}
   </label>`;
 }
@@ -144,9 +145,9 @@ function renderSlider(chart, ms) {
 }
 
 // Return the periods in which a cluster was lost or removed, as {cluster, from, to}.
-function listOutages(marks) {
-  const outages = [];
-  const ongoing = new Map();
+function listOutages({ marks, lost_at_start: lostAtStart }) {
+  const outages = lostAtStart.map((cluster) => ({ cluster, from: 0, to: Infinity }));
+  const ongoing = new Map(outages.map((outage) => [outage.cluster, outage]));
   for (const [ms, cluster, change] of marks) {
     if (ongoing.has(cluster)) ongoing.get(cluster).to = ms;
     ongoing.delete(cluster);
@@ -158,9 +159,10 @@ function listOutages(marks) {
 }
 
 function getChartData() {
-  const { samples, marks } = getDetailedTimeline();
+  const timeline = getDetailedTimeline();
   const [range, cluster] = [getVisibleRange(), route.cluster];
-  return { name: "timeline", samples, range, cluster, outages: listOutages(marks) };
+  const outages = listOutages(timeline);
+  return { name: "timeline", samples: timeline.samples, range, cluster, outages };
 }
 
 function renderTimelineChart(chart, ms) {

@@ -1,5 +1,6 @@
-// The period that the timeline shows. In a link, `show` is its length in seconds, and `from` is its
-// beginning.
+// The period that the timeline shows. In a link, `show` is its length in seconds or `all`, and
+// `from` is its beginning. Without `show`, the timeline shows what the server has read so far,
+// because a longer period makes the server read older parts of the event log.
 import { createLookup, toTimestamp } from "../core/api.js";
 import { getLogEnd, live } from "../core/live.js";
 import { getLogStart, getTimeline } from "../core/log-timeline.js";
@@ -13,12 +14,16 @@ const MIN_REFRESH_MS = 10000;
 
 const lookUpDetails = createLookup("line");
 
-// Return the length that the user has chosen in ms, or Infinity for the whole log.
+// Return whether the timeline leaves out older events because the user has chosen no length.
+export const showsReadPart = () => !route.show && live.readSinceMs > 0;
+
+// Return the length that the user has chosen in ms, or else Infinity.
 export const getChosenLength = () => (route.show > 0 ? Math.max(1, route.show * 1000) : Infinity);
 
 // Return the range that starts at `preferredFrom`, or a centered range if that one lacks `ms`.
 function placeRange(ms, preferredFrom) {
-  const logStart = getLogStart();
+  const readStart = showsReadPart() ? Math.min(live.readSinceMs, ms ?? Infinity) : 0;
+  const logStart = Math.max(getLogStart(), readStart);
   const logEnd = Math.max(getLogEnd(), logStart + 1);
   const length = Math.min(getChosenLength(), logEnd - logStart);
   const isInside = ms !== null && ms >= preferredFrom && ms <= preferredFrom + length;
@@ -44,10 +49,15 @@ export function moveToTime(ms, options) {
   return loaded;
 }
 
-// Return the samples of the whole log, with more detailed samples in the visible range.
+// Return the samples that the server has read, with more detailed samples in the visible range.
 export function getDetailedTimeline() {
   const timeline = getTimeline();
-  if (getChosenLength() === Infinity || !timeline.begins_ms) return timeline;
+  if (!timeline.begins_ms) return timeline;
+  if (getChosenLength() === Infinity) {
+    // This request makes the server read the whole log, after which `getTimeline` returns it all.
+    if (route.show && live.readSinceMs) lookUpDetails({ from: toTimestamp(getLogStart()) });
+    return timeline;
+  }
   const { from, to } = getVisibleRange();
   // A range that ends in the present moves all the time, so request it again only in steps.
   const followsLog = to >= getLogEnd();

@@ -5,6 +5,7 @@ import { createLookup, toTimestamp } from "../core/api.js";
 import { getLogStart, getTimeline } from "../core/log-timeline.js";
 import { listNotableEvents } from "../core/notable-events.js";
 import { getSelectedResource } from "../core/resources.js";
+import { linkTo } from "../core/router.js";
 import { linkToTime } from "../core/selected-time.js";
 import { formatAmount, formatNumber, getResourceLabel, sum } from "../format/amounts.js";
 import { formatTime } from "../format/times.js";
@@ -44,6 +45,12 @@ function renderChangesSince(event, snapshot) {
   return html`<p class="muted small">Since then: ${parts}</p>`;
 }
 
+// The server reads older events only on demand, so tell the user where the list ends.
+const renderReadPart = (timeline, snapshot) => html`<span class="muted small">
+  Since ${formatTime(timeline.read_since_ms, snapshot.time_ms)}.
+  <a href=${linkTo({ show: "all", from: null })}>Show all</a>
+</span>`;
+
 // Render the events of the federation, or only those of `cluster`.
 export function renderRecentEvents(snapshot, cluster = "") {
   const timeline = getTimeline();
@@ -66,8 +73,9 @@ export function renderRecentEvents(snapshot, cluster = "") {
   </li>`;
   return renderCard({
     title: "Recent events",
+    actions: timeline.read_since_ms ? renderReadPart(timeline, snapshot) : undefined,
     body: events.length
       ? html`<ol class="event-list">${events.map(renderEvent)}</ol>`
-      : renderEmpty("No events yet"),
+      : renderEmpty(timeline.read_since_ms ? "No recent events" : "No events yet"),
   });
 }

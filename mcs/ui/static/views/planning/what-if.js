@@ -9,6 +9,7 @@ import { getLogEnd, live } from "../../core/live.js";
 import { getTimeline } from "../../core/log-timeline.js";
 import { afterRedraw } from "../../core/redraw.js";
 import { navigate, route } from "../../core/router.js";
+import { showsReadPart } from "../../timeline/visible-range.js";
 import { renderRunButton, renderRunStatus, Simulation } from "./simulation.js";
 import { nameOutcome, renderWhatIfResult } from "./what-if-result.js";
 
@@ -140,7 +141,9 @@ export function renderWhatIf(snapshot) {
     const reason = "A what-if simulation replays past pods, but the event log is empty.";
     return html`<div class="card">${renderEmpty("Nothing to simulate yet", reason)}</div>`;
   }
-  const [period, clusters] = [getPeriod("timeline"), listClusterNames(snapshot)];
+  // The part of the log that has been read can be too short for a meaningful simulation.
+  const period = getPeriod(showsReadPart() ? "all" : "timeline");
+  const clusters = listClusterNames(snapshot);
   runLinkedScenario(period, clusters);
   const isWaiting = route.run && live.fractionRead < 1;
   const { result, isRunning, error, wasCancelled } = simulation;
