@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import AsyncGenerator
+from pathlib import Path
 
-from mcs.adapters.archive.reader import ExportedEventLog
+from mcs.adapters.archive.reader import ExportedEventLog, open_export_parts
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.fork import ProcessFork
 from mcs.app.log_source import Log, LogSource, open_log
@@ -35,6 +36,25 @@ async def connect_history(
         yield create_history(
             log, folder=source.folder, on_progress=on_progress, on_notice=on_notice
         )
+
+
+@contextlib.asynccontextmanager
+async def connect_history_parts(
+    source: LogSource, *, name: str, on_progress: ProgressCallback = ignore_progress_or_notice
+) -> AsyncGenerator[list[History], None]:
+    """Open a log like `connect_history`, and yield a `History` for each part, oldest first.
+
+    Only an export with gaps has more than one part.
+    """
+    async with contextlib.AsyncExitStack() as stack:
+        logs: list[Log] = []
+        if source.folder:
+            for part in open_export_parts(Path(source.folder)):
+                stack.push_async_callback(part.close)
+                logs.append(part)
+        else:
+            logs.append(await stack.enter_async_context(open_log(source, name=name)))
+        yield [create_history(log, on_progress=on_progress) for log in logs]
 
 
 def create_history(

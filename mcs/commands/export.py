@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     epilog=format_help_epilog(
         ("mcs export /backup/mcs", "export or update the event log"),
         ("mcs status --log /backup/mcs", "read the export without NATS"),
-        ("zcat /backup/mcs/decisions-*.gz | jq .frame.events", "read the export without mcs"),
+        ("mcs log --log /backup/mcs/before-gap-1", "read the events before the first gap"),
         ("mcs export --parquet tables --log /backup/mcs", "convert the export to Parquet tables"),
     )
 )
@@ -39,7 +39,9 @@ if TYPE_CHECKING:
 def export(*, target: Path, parquet: bool, **options: Any) -> None:
     """Copy the event log to FOLDER, as compressed JSON Lines files with an index file.
 
-    Running the command again adds only the new events, and resumes an interrupted export.
+    Running the command again adds only the new events, and resumes an interrupted export. If
+    the scheduler has deleted events that were not exported yet, the command warns about the gap,
+    moves the earlier events to a subfolder, and continues.
     """
     source = pop_log_source(options)
     if parquet:
@@ -55,12 +57,17 @@ def _export_log(source: LogSource, folder: Path) -> None:
     with QueryProgressDisplay(delay_s=0.0) as progress:
         manifest, copied = asyncio.run(export_log(source, folder, progress))
     segments = [each for stream in manifest.streams.values() for each in stream.segments]
+    for gap in manifest.gaps:
+        if gap.folder:
+            click.echo(f"{'Earlier part':<13} {folder / gap.folder}")
+        click.echo(f"{'Gap':<13} {gap.describe()}")
     for each in copied:
         stream = manifest.streams[each.stream]
         sequences = f"{stream.first} to {stream.last}" if stream.segments else "empty"
         click.echo(f"{each.stream:<13} {sequences}, {each.messages} new")
     size = sum(each.file_bytes for each in segments) / 2**20
-    click.echo(f"{folder}: {size:.1f} MiB in {len(segments)} segments")
+    extent = " after the last gap" if manifest.gaps else ""
+    click.echo(f"{folder}: {size:.1f} MiB in {len(segments)} segments{extent}")
     click.echo(f"Checkpoint {manifest.checkpoint}")
 
 

@@ -6,10 +6,13 @@ An export is a folder with these files:
         Lists all segments. It is written last, and atomically.
     base-000000004000.gz
         The scheduler's state at the start of the log. It exists only if the log was trimmed
-        before its first export.
+        before the first of the segments.
     observations-000000000001-000000020000.jsonl.gz
     decisions-000000000001-000000004711.jsonl.gz
         Segments. Each holds a range of messages from one stream.
+    before-gap-1/
+        The part of the export before its first gap, which is itself an export without gaps. A gap
+        is a period that was trimmed from the log before it was exported.
 
 Each line of a segment is one JSON object:
 
@@ -33,7 +36,7 @@ import hashlib
 import time
 from functools import lru_cache
 from pathlib import Path
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 
@@ -42,12 +45,15 @@ from mcs.ports import StoredMessage, Stream
 
 MANIFEST: Final = "manifest.json"
 FORMAT: Final = "mcs-export"
-VERSION: Final = 2
+VERSION: Final = 3
 """The version of the manifest format. docs/reference/formats.md lists all versions.
 
 Each release must read the exports of all earlier releases. A new field therefore needs a default
 value, and increments this number.
 """
+VERSION_WITHOUT_GAPS: Final = 2
+"""The version of a manifest that records no gap, so that earlier releases can read the export."""
+EARLIER_PART_PREFIX: Final = "before-gap-"
 
 _FRAME_SEPARATOR: Final = b',"frame":'
 _RAW_DECODER: Final = msgspec.json.Decoder(msgspec.Raw)
@@ -99,6 +105,42 @@ class ExportedStream(msgspec.Struct, frozen=True, kw_only=True):
     segments: tuple[ExportSegment, ...] = ()
 
 
+class MissingMessages(msgspec.Struct, frozen=True):
+    """The first and the last sequence of the messages that an export lacks in one stream."""
+
+    first: int
+    last: int
+
+
+class ExportGap(msgspec.Struct, frozen=True, kw_only=True):
+    """The manifest entry for a period that was trimmed from the log before it was exported.
+
+    Attributes:
+        folder: The subfolder with the part of the export between the previous gap and this gap. It
+            is empty if that part has no messages.
+        missing: The missing messages of each stream. It is empty if the export had to start again
+            only because the earlier part lacks its base snapshot.
+        since: The time from which messages are missing, or an empty string if it is unknown.
+        until: The time from which the export is complete again.
+    """
+
+    folder: Annotated[str, msgspec.Meta(pattern=rf"^({EARLIER_PART_PREFIX}\d+)?$")]
+    missing: dict[Stream, MissingMessages]
+    since: str
+    until: str
+
+    def describe(self) -> str:
+        """Return a clause that names the missing period and the missing messages."""
+        if not self.missing:
+            return f"the snapshot that is needed for the events before {self.until} is missing"
+        ranges = " and ".join(
+            f"{stream} {messages.first} to {messages.last}"
+            for stream, messages in self.missing.items()
+        )
+        period = f"from {self.since} to" if self.since else "before"
+        return f"the period {period} {self.until} is missing ({ranges})"
+
+
 class ExportManifest(msgspec.Struct, frozen=True, kw_only=True):
     """The content of `manifest.json`, which describes the files of an exported log.
 
@@ -112,6 +154,8 @@ class ExportManifest(msgspec.Struct, frozen=True, kw_only=True):
         base: The name of the snapshot from which the export of a trimmed log starts.
         ends: For each stream, the sequence up to which the last run intended to export. An
             interrupted run did not reach it. Added in version 2.
+        gaps: The gaps of the export, oldest first. All other fields describe the part of the export
+            after the last gap. Added in version 3.
     """
 
     format: str = FORMAT
@@ -122,6 +166,7 @@ class ExportManifest(msgspec.Struct, frozen=True, kw_only=True):
     streams: dict[Stream, ExportedStream] = {}
     base: str = ""
     ends: dict[Stream, int] = {}
+    gaps: tuple[ExportGap, ...] = ()
 
     @property
     def unexported_message_count(self) -> int:
@@ -175,6 +220,15 @@ def read_manifest(folder: Path) -> ExportManifest | None:
         return msgspec.json.decode(data, type=ExportManifest)
     except msgspec.MsgspecError as error:
         raise LogLost(f"{path} is damaged ({error}): export the log to another folder") from error
+
+
+def encode_manifest(manifest: ExportManifest) -> bytes:
+    """Encode a manifest in the oldest format version that can describe the export."""
+    fields = msgspec.structs.asdict(manifest)
+    fields["version"] = VERSION if manifest.gaps else VERSION_WITHOUT_GAPS
+    if not manifest.gaps:
+        del fields["gaps"]
+    return msgspec.json.format(msgspec.json.encode(fields), indent=1) + b"\n"
 
 
 class _ManifestHeader(msgspec.Struct):

@@ -3,6 +3,9 @@
 The log contains the messages that the manifest listed when the log was opened, and never grows.
 Segments are read on demand and verified against their digests in the manifest. Only a few of them
 are cached in memory.
+
+An export with gaps consists of several parts. Each part is opened as a separate log, because the
+state before a gap cannot be folded into the state after the gap.
 """
 
 from __future__ import annotations
@@ -19,6 +22,7 @@ from pathlib import Path
 from typing import Final
 
 from mcs.adapters.archive.format import (
+    EARLIER_PART_PREFIX,
     MALFORMED_LINE_ERRORS,
     MANIFEST,
     ExportedStream,
@@ -41,12 +45,52 @@ _CACHED_SEGMENTS: Final = 16
 
 
 def open_exported_log(folder: Path) -> ExportedEventLog:
-    """Open the exported log in a folder.
+    """Open the exported log in a folder. If it has gaps, open its newest part and log a warning.
 
     Raises:
         BadSettings: The folder does not contain an exported log.
         LogLost: The manifest is damaged.
     """
+    log = _open_part(folder)
+    _warn_of_gaps(log)
+    if log.manifest.gaps:
+        _logger.warning(
+            "the result covers only the time since %s; to read earlier events, pass a folder "
+            "named above to --log",
+            log.manifest.gaps[-1].until,
+        )
+    return log
+
+
+def open_export_parts(folder: Path) -> list[ExportedEventLog]:
+    """Open all parts of an export, oldest first, and log a warning for each gap between them.
+
+    A part whose folder was deleted is left out.
+
+    Raises:
+        BadSettings: A folder does not contain an exported log.
+        LogLost: A manifest is damaged.
+    """
+    newest = _open_part(folder)
+    _warn_of_gaps(newest)
+    earlier = [folder / gap.folder for gap in newest.manifest.gaps if gap.folder]
+    return [*(_open_part(part) for part in earlier if part.exists()), newest]
+
+
+def _warn_of_gaps(log: ExportedEventLog) -> None:
+    for gap in log.manifest.gaps:
+        earlier = log.folder / gap.folder
+        if not gap.folder:
+            remark = ""
+        elif earlier.exists():
+            remark = f". The events before the gap are in {earlier}"
+        else:
+            remark = f". The folder {earlier} with the events before the gap was deleted"
+        _logger.warning("%s has a gap: %s%s", log.folder, gap.describe(), remark)
+
+
+def _open_part(folder: Path) -> ExportedEventLog:
+    """Open the messages that a folder's manifest lists, and warn if the export is incomplete."""
     manifest = read_manifest(folder)
     if manifest is None:
         raise BadSettings(
@@ -54,12 +98,14 @@ def open_exported_log(folder: Path) -> ExportedEventLog:
             f"{folder}` to create one"
         )
     if manifest.unexported_message_count:
+        remedy = f" or is still running; run `mcs export {folder}` to complete it"
+        if folder.name.startswith(EARLIER_PART_PREFIX):
+            remedy = ", so results about the end of this part can be wrong"
         _logger.warning(
-            "%s lacks the last %d messages, because its export was interrupted or is still "
-            "running; run `mcs export %s` to complete it",
+            "%s lacks the last %d messages, because its export was interrupted%s",
             folder,
             manifest.unexported_message_count,
-            folder,
+            remedy,
         )
     return ExportedEventLog(folder, manifest)
 

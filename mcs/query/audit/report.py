@@ -32,7 +32,8 @@ class VerificationVerdict(StrEnum):
 
     Attributes:
         CLEAN: There is no difference, and every cycle was recomputed.
-        PARTIAL: There is no difference, but some cycles or the checkpoint could not be checked.
+        PARTIAL: There is no difference, but some cycles or the checkpoint could not be checked, or
+            the export has a gap.
         DIFFERS: There is at least one difference.
     """
 
@@ -100,6 +101,9 @@ class VerificationReport(msgspec.Struct, frozen=True, kw_only=True):
     """The output of `mcs verify --json`.
 
     The rates are the numbers of messages and decisions that were verified per second.
+
+    For an export with gaps, `verdict` covers the whole export, `earlier_parts` has a report for
+    each subfolder, and the other fields describe the part after the last gap.
     """
 
     verdict: VerificationVerdict
@@ -115,6 +119,7 @@ class VerificationReport(msgspec.Struct, frozen=True, kw_only=True):
     seconds: float
     messages_rate: float
     decisions_rate: float
+    earlier_parts: dict[str, VerificationReport] = {}
 
 
 def get_verification_verdict(findings: VerificationFindings) -> VerificationVerdict:

@@ -12,8 +12,10 @@ from mcs.adapters.archive.format import (
     MANIFEST,
     VERSION,
     ExportedStream,
+    ExportGap,
     ExportManifest,
     ExportSegment,
+    MissingMessages,
     decode_export_line,
     encode_export_line,
     read_manifest,
@@ -115,8 +117,10 @@ def test_an_invalid_export_manifest_is_rejected_with_the_reason(tmp_path, text, 
 
 
 FIELDS = {
-    2: {
-        ExportManifest: "format version mcs written checkpoint streams base ends",
+    3: {
+        ExportManifest: "format version mcs written checkpoint streams base ends gaps",
+        ExportGap: "folder missing since until",
+        MissingMessages: "first last",
         ExportedStream: "identity first last segments",
         ExportSegment: "file first last first_time_ns last_time_ns "
         "uncompressed_bytes file_bytes sha256 "

@@ -171,6 +171,27 @@ async def test_the_size_of_each_exported_segment_file_is_limited(tmp_path):
     assert len(sizes) > 3 and all(500 <= size < 700 for size in sizes[:-1])
 
 
+async def test_the_manifest_of_an_old_export_is_not_rewritten_for_every_new_segment(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr(writer, "_LISTED_PER_UNLISTED_SEGMENT", 2)
+    made = create_broker(200)
+    await export_to_folder(made, tmp_path, segment_messages=2)
+    fill(made, 80)
+    written = []
+    write = writer.ExportFolderWriter._write
+
+    def record(self, name, data):
+        written.append(name)
+        write(self, name, data)
+
+    monkeypatch.setattr(writer.ExportFolderWriter, "_write", record)
+    await export_to_folder(made, tmp_path, segment_messages=2)
+
+    assert written.count(MANIFEST) == 2
+    assert await read_all(tmp_path) == get_stored_messages(made)
+
+
 class Killed(BaseException):
     """An exception that simulates the death of the process."""
 

@@ -1,6 +1,7 @@
 """Tests of `mcs export`: rejected exports, progress, and the consistency of both streams."""
 
 import contextlib
+from unittest import mock
 
 import msgspec
 import pytest
@@ -92,6 +93,20 @@ async def test_a_later_export_succeeds_if_only_already_exported_messages_were_tr
     made.trim(OBS, 12)
     await export_to_folder(made, tmp_path)
     assert len((await read_all(tmp_path))[OBS]) == 11
+
+
+async def test_the_requests_of_an_incremental_export_do_not_grow_with_the_log(tmp_path):
+    made = create_broker(200)
+    await export_to_folder(made, tmp_path, segment_messages=2)
+    log = made.connect()
+    with (
+        mock.patch.object(log, "get", wraps=log.get) as get,
+        open_archive(tmp_path, SystemClock()) as archive,
+    ):
+        await copy_log_to_archive(log, archive)
+
+    assert get.call_count <= 16
+    assert get.call_args.args == (OBS, 200)
 
 
 async def test_an_export_interrupted_by_an_outage_keeps_the_messages_copied_so_far(tmp_path):
