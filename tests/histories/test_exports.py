@@ -83,7 +83,12 @@ def test_mcs_status_gives_the_recorded_output_for_a_log_exported_by_an_older_ver
     assert holds(without_wording(json.loads(status.stdout)), without_wording(before)), status.stdout
     verified = json.loads(run("verify", "--json", "--log", str(export)).stdout)
     assert verified["differences"] == []
-    assert (verified["verdict"] == "clean") is (name != "RULES" or RULES + by == 1)
+    has_gaps = "gaps" in json.loads((export / "manifest.json").read_text())
+    has_same_rules = name != "RULES" or RULES + by == 1
+    assert (verified["verdict"] == "clean") is (has_same_rules and not has_gaps)
+    for part in verified["earlier_parts"].values():
+        assert part["differences"] == []
+        assert (part["verdict"] == "clean") is has_same_rules
 
 
 @every
