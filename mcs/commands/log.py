@@ -39,6 +39,7 @@ if TYPE_CHECKING:
         ("mcs log --cluster c2 --since 10m", "the last ten minutes of one cluster"),
         ("mcs log -o json | jq .event", "complete events"),
         ("mcs log -o cloudevents --follow", "stream CloudEvents to other tools"),
+        ("mcs log -o json --follow --after POSITION", "resume after an event"),
     )
 )
 @pod_filter_options
@@ -47,12 +48,18 @@ if TYPE_CHECKING:
     help="Print only the events of this cluster.",
     shell_complete=name_completion.clusters,
 )
-@option_with_env_var("--since TIME", help=SINCE_HELP)
+@option_with_env_var("--since TIME", help=f"{SINCE_HELP} A position such as dec:45 also works.")
+@option_with_env_var(
+    "--after POSITION",
+    envvar=None,
+    help="Resume after an event. Use the event's `position` from JSON or CloudEvents, or the first "
+    "column of -o wide. To resume after all events of a message, use dec:45 or obs:678.",
+)
 @option_with_env_var(
     "--until MOMENT",
     "--at",
     envvar=None,
-    help="End time, in the same format as --since, or a position such as dec:45. Default: now.",
+    help="End time, in the same format as --since. Default: now.",
 )
 @option_with_env_var(
     "--tail N",
@@ -69,7 +76,7 @@ if TYPE_CHECKING:
     is_flag=True,
     help="Include heartbeats and other routine events. JSON and YAML always include them.",
 )
-@output_option("text", *DATA_FORMATS, "cloudevents")
+@output_option("text", "wide", *DATA_FORMATS, "cloudevents")
 @option_with_env_var("--cloudevents", is_flag=True, hidden=True, help="Same as -o cloudevents.")
 @reading_options
 def log(
@@ -86,11 +93,13 @@ def log(
     from mcs.commands.cli_support import queries
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.query.errors import NotInLog
+    from mcs.query.event_position import parse_event_position
     from mcs.query.get.not_found import require_cluster
 
     source, (argument, namespace) = pop_log_source(options), parse_pod_filter(options)
-    queries.validate_time_options(since)
-    queries.validate_point_in_time_options(until)
+    queries.validate_point_in_time_options(since, until)
+    if options["after"]:
+        parse_event_position(options["after"])
     routine = options["everything"] or output in DATA_FORMATS
     # Together with `--json`, this flag prints CloudEvents that include the routine events.
     if options["cloudevents"] and not is_on_command_line("output"):
@@ -103,6 +112,7 @@ def log(
             namespace=namespace,
             pod=await find_selected_pod(history, argument, follow=follow),
             since=since,
+            after=options["after"],
             until=until,
             tail=None if tail < 0 else tail,
             routine=routine,
@@ -133,6 +143,7 @@ async def print_events(
     from mcs.commands.cli_support.output import SanitizingConsole, echo_data, echo_json
     from mcs.text import log_lines
     from mcs.text.rich_text import to_rich_text
+    from mcs.text.styled_text import build_text, quiet
 
     console, count = SanitizingConsole(highlight=False), 0
     async with aclosing(entries):
@@ -143,10 +154,14 @@ async def print_events(
                 if entry.event is not None:
                     echo_json(entry.to_cloud_event())
             elif output in DATA_FORMATS:
-                echo_data(log_lines.encode_log_line(entry.line), output, stream=True)
+                echo_data(
+                    log_lines.encode_log_line(entry.line, entry.position), output, stream=True
+                )
             else:
                 is_old = time.time_ns() - entry.time_ns > DAY_NS
                 line = log_lines.format_log_line(entry.line, date=is_old)
+                if output == "wide":
+                    line = build_text(quiet(entry.position), "  ", line)
                 # A line is never wrapped, because each line is one event.
                 console.print(to_rich_text(line), soft_wrap=True)
     return count

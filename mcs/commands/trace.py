@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     )
 )
 @pod_filter_options
-@option_with_env_var("--since TIME", help=SINCE_HELP)
+@option_with_env_var("--since TIME", help=f"{SINCE_HELP} A position such as dec:45 also works.")
 @option_with_env_var(
     "--follow", "-f", "--watch", "-w", is_flag=True, help="Keep sending new spans."
 )
@@ -47,10 +47,10 @@ def trace(*, since: str, follow: bool, **options: Any) -> None:
     To send only the trace of one pod, give POD as NAME, pod/NAME or NAMESPACE/NAME.
     """
     from mcs.app.traces import send_traces
-    from mcs.commands.cli_support.queries import run_query, validate_time_options
+    from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
 
     argument, namespace = parse_pod_filter(options)
-    validate_time_options(since)
+    validate_point_in_time_options(since)
 
     async def send(history: History) -> int:
         pod = await find_selected_pod(history, argument, follow=follow)

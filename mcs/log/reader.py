@@ -24,6 +24,10 @@ _POLL_S: Final = 1.0
 # The number of extra messages to read before the requested start time. They contain the names of
 # pods that later events refer to only by UID.
 _LOOKBACK_MESSAGES: Final = 20_000
+# A search requests several messages at once, so each round trip divides its range by this number.
+_SEARCH_FANOUT: Final = 8
+# The first round trip of a search covers up to `_SEARCH_FANOUT ** 4` messages before the end.
+_FIRST_PROBES: Final = 5
 
 
 class StreamPositions(NamedTuple):
@@ -59,6 +63,12 @@ class StreamPositions(NamedTuple):
     def get_sequence(self, stream: Stream) -> int:
         """Return the sequence of the last included message of a stream."""
         return self.decisions if stream is Stream.DECISIONS else self.observations
+
+    def move_to(self, stream: Stream, sequence: int) -> StreamPositions:
+        """Return a copy of this position with another sequence for one stream."""
+        if stream is Stream.DECISIONS:
+            return StreamPositions(sequence, self.observations)
+        return StreamPositions(self.decisions, sequence)
 
     @property
     def total_messages(self) -> int:
@@ -104,7 +114,12 @@ def _report_progress(
 
 
 async def read_chronologically(
-    log: EventLog, end_position: StreamPositions, *, since_ns: int = 0, follow: bool = False
+    log: EventLog,
+    end_position: StreamPositions,
+    *,
+    since_ns: int = 0,
+    start: StreamPositions | None = None,
+    follow: bool = False,
 ) -> AsyncGenerator[StoredMessage, None]:
     """Yield the messages of both streams in the order of their server timestamps.
 
@@ -115,12 +130,14 @@ async def read_chronologically(
         end_position: The position at which to stop, or from which to follow.
         since_ns: The earliest Unix time of interest. Some earlier messages are yielded too, because
             they contain the names of pods that later events refer to only by uid.
+        start: The exact position after which to begin, as an alternative to `since_ns`.
         follow: Whether to continue with new messages indefinitely.
     """
-    after = {stream: await _find_start(log, stream, end_position, since_ns) for stream in Stream}
+    if start is None:
+        start = await find_position_before(log, end_position, since_ns, _LOOKBACK_MESSAGES)
     sources = {
         stream: read_message_range(
-            log, stream, after=after[stream], upto=end_position.get_sequence(stream)
+            log, stream, after=start.get_sequence(stream), upto=end_position.get_sequence(stream)
         )
         for stream in Stream
     }
@@ -155,18 +172,25 @@ async def read_newest_timestamp_ns(log: EventLog, end_position: StreamPositions)
     )
 
 
-async def _find_start(log: EventLog, stream: Stream, ends: StreamPositions, since_ns: int) -> int:
-    """Find the sequence after which to read a stream to get all messages since `since_ns`.
+async def find_position_before(
+    log: EventLog, ends: StreamPositions, time_ns: int, margin: int = 0
+) -> StreamPositions:
+    """Find the position after which to read, in order to get all messages since a Unix time.
 
-    The result includes some earlier messages, from which the names of pods are learned.
+    The position is moved back by `margin` messages in each stream, but never before the beginning
+    of the log. For the time 0, the result is the beginning of the log.
     """
-    first = (await log.info(stream)).first
-    if not since_ns:
-        return first - 1
-    before = await find_last_matching_sequence(
-        log, stream, ends, lambda stored: stored.time_ns < since_ns
-    )
-    return max(first - 1, before - _LOOKBACK_MESSAGES)
+
+    async def find(stream: Stream) -> int:
+        last_trimmed = (await log.info(stream)).first - 1
+        if not time_ns:
+            return last_trimmed
+        before = await find_last_matching_sequence(
+            log, stream, ends, lambda stored: stored.time_ns < time_ns
+        )
+        return max(last_trimmed, before - margin)
+
+    return StreamPositions(*await asyncio.gather(find(Stream.DECISIONS), find(Stream.OBSERVATIONS)))
 
 
 async def find_last_matching_sequence(
@@ -177,19 +201,36 @@ async def find_last_matching_sequence(
 ) -> int:
     """Find the sequence of the last message that satisfies a predicate, or 0 if none does.
 
-    This is a binary search, so the predicate must be true up to some message and false after it.
-    Messages that are trimmed during the search count as true.
+    The predicate must be true up to some message and false after it. Messages that are trimmed
+    during the search count as true. The search starts at the end, so its cost depends on the
+    distance of the result from the end, and not on the length of the log.
     """
-    low, high = (await log.info(stream)).first, end_position.get_sequence(stream)
-    head = low
-    while low <= high:
-        middle = (low + high) // 2
-        stored = await log.get(stream, middle)
-        if stored is None or predicate(stored):
-            low = middle + 1
-        else:
-            high = middle - 1
-    return high if high >= head else 0
+    first = (await log.info(stream)).first
+    end = end_position.get_sequence(stream)
+    # The predicate is true up to `low`, and false from `high` on.
+    low = first - 1
+    high = end + 1
+
+    async def probe(descending: list[int]) -> None:
+        nonlocal low, high
+        messages = await asyncio.gather(*(log.get(stream, each) for each in descending))
+        for sequence, stored in zip(descending, messages, strict=True):
+            if stored is None or predicate(stored):
+                low = sequence
+                return
+            high = sequence
+
+    powers = range(_FIRST_PROBES)
+    while low < first:
+        sequences = {max(first, end + 1 - _SEARCH_FANOUT**power) for power in powers}
+        if high <= first:
+            return 0
+        await probe(sorted(sequences, reverse=True))
+        powers = range(powers.stop, powers.stop + 1)
+    while high - low > 1:
+        step = -(-(high - low) // _SEARCH_FANOUT)
+        await probe(list(range(high - step, low, -step)))
+    return low
 
 
 def get_chronological_key(stored: StoredMessage) -> tuple[int, bool]:

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import AsyncGenerator, Iterator, Mapping
+from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
 from typing import Final
 
@@ -11,14 +10,27 @@ import msgspec
 
 from mcs.errors import BadName, BadSettings
 from mcs.events import Decision, Observation
-from mcs.log.reader import StreamPositions, follow_chronologically, read_chronologically
+from mcs.log.backward import read_newest_first
+from mcs.log.points_in_time import PointInTimeKind, parse_point_in_time
+from mcs.log.reader import (
+    StreamPositions,
+    find_position_before,
+    read_chronologically,
+)
 from mcs.names import PodKey
 from mcs.ports import StoredMessage, Stream
+from mcs.query.event_position import (
+    EventPosition,
+    compute_log_id,
+    compute_message_id,
+    find_resume_start,
+    parse_event_position,
+)
+from mcs.query.name_finder import PodNameFinder
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine, encode_cloud_event
 from mcs.text.styled_text import to_plain_text
-from mcs.text.times import parse_time_to_ns
 
 _MESSAGES_PER_REPORT: Final = 1000
 
@@ -30,11 +42,13 @@ class LogEntry(msgspec.Struct, frozen=True, kw_only=True):
         line: The event with its stream, its sequence, its clusters and its pod.
         index: The position of the event in its message.
         stream_identities: The identities of both streams, which distinguish federations.
+        position: The value of `after` with which a later call resumes after this event.
     """
 
     line: LogLine
     index: int
     stream_identities: Mapping[Stream, str]
+    position: str = ""
 
     @property
     def event(self) -> Observation | Decision | None:
@@ -53,20 +67,29 @@ class LogEntry(msgspec.Struct, frozen=True, kw_only=True):
 
     def to_cloud_event(self) -> bytes:
         """Encode the event as a CloudEvent in JSON. The `event` attribute must not be None."""
-        return encode_cloud_event(self.line, self.index, self.stream_identities)
+        return encode_cloud_event(self.line, self.index, self.stream_identities, self.position)
 
 
 class EventFilter(msgspec.Struct, frozen=True, kw_only=True):
-    """The conditions that an event must meet. Empty fields match every event."""
+    """The conditions that an event must meet. Empty fields match every event.
+
+    Attributes:
+        since: The position that `--since` names. It is None if the option names a time.
+        routine: Whether heartbeats and other routine events match.
+    """
 
     cluster: str = ""
     namespace: str = ""
     pod: PodKey | None = None
     since_ns: int = 0
+    since: StreamPositions | None = None
+    routine: bool = True
 
     def matches(self, line: LogLine) -> bool:
         """Return whether an event meets all conditions."""
-        if line.time_ns < self.since_ns:
+        if self.since is None and line.time_ns < self.since_ns:
+            return False
+        if line.quiet and not self.routine:
             return False
         if self.cluster and self.cluster not in line.clusters:
             return False
@@ -101,6 +124,7 @@ async def build_event_filter(
     namespace: str = "",
     pod: str,
     since: str,
+    routine: bool = True,
     follow: bool,
 ) -> EventFilter:
     """Build an event filter from the options of `mcs log` or `mcs trace`.
@@ -109,19 +133,108 @@ async def build_event_filter(
 
     Raises:
         BadName: `pod` is not `NAMESPACE/NAME`.
-        BadSettings: `since` is not a time, or `follow` is set for an exported log.
+        BadSettings: `since` is not a point in time, or `follow` is set for an exported log.
+        NoSuchMoment: `since` is a position that the log does not contain.
     """
     if reader.export and follow:
         raise BadSettings(
             f"{reader.export.folder} is an exported log, which gets no new events: "
             "leave out --follow or --watch"
         )
-    return EventFilter(
+    wanted = EventFilter(
         cluster=cluster,
         namespace=namespace,
         pod=parse_namespaced_pod_name(pod) if pod else None,
-        since_ns=parse_time_to_ns(since, await reader.now_s(stream_ends)) if since else 0,
+        routine=routine,
     )
+    if not since:
+        return wanted
+    now_s = await reader.now_s(stream_ends)
+    query = parse_point_in_time(since, now_s)
+    if query is None or query.by is PointInTimeKind.TIME:
+        return msgspec.structs.replace(wanted, since_ns=query.number if query else int(now_s * 1e9))
+    moment = await reader.locate_point_in_time(since)
+    return msgspec.structs.replace(wanted, since_ns=moment.time_ns, since=moment.ends)
+
+
+def check_event_options(
+    *, since: str, after: str, until: str, tail: int | None, follow: bool
+) -> None:
+    """Raise `BadSettings` if the options of `mcs log` contradict each other."""
+    if until and follow:
+        raise BadSettings("--until cannot be combined with --follow or --watch: leave out one")
+    if after and (since or tail is not None):
+        raise BadSettings(
+            "--after cannot be combined with --since or --tail, because they would skip events: "
+            "leave out one"
+        )
+
+
+class _EventLister:
+    """A converter from messages to the entries that match a filter."""
+
+    def __init__(
+        self, reader: StateReader, wanted: EventFilter, identities: Mapping[Stream, str]
+    ) -> None:
+        self.formatter = LogFormatter()
+        self._reader = reader
+        self._wanted = wanted
+        self._identities = identities
+        self._log_id = compute_log_id(identities)
+
+    def list_entries(self, stored: StoredMessage, ends: StreamPositions) -> list[LogEntry]:
+        """Return the matching events of a message, with which the output reaches `ends`."""
+        lines = enumerate(self.formatter.format_message(stored))
+        matching = {index: line for index, line in lines if self._wanted.matches(line)}
+        message_id = compute_message_id(stored) if matching else ""
+        entries = []
+        for index, line in matching.items():
+            position = EventPosition(
+                ends=ends,
+                stream=line.stream,
+                index=index,
+                log_id=self._log_id,
+                message_id=message_id,
+            )
+            entry = LogEntry(
+                line=line, index=index, stream_identities=self._identities, position=str(position)
+            )
+            entries.append(entry)
+        return entries
+
+    async def read_forward(
+        self,
+        messages: AsyncGenerator[StoredMessage, None],
+        start: StreamPositions,
+        ends: StreamPositions,
+    ) -> AsyncGenerator[LogEntry, None]:
+        """Yield the entries of all messages after `start`, in a log that now ends at `ends`."""
+        finder = PodNameFinder(self._reader, self.formatter.names, start, ends)
+        position = start
+        async with aclosing(messages), aclosing(finder):
+            async for stored in messages:
+                await finder.find_names(stored)
+                position = position.move_to(Stream.of(stored.subject), stored.sequence)
+                for entry in self.list_entries(stored, position):
+                    yield entry
+
+    async def read_tail(
+        self, count: int, start: StreamPositions, ends: StreamPositions
+    ) -> list[LogEntry]:
+        """Return the newest `count` entries between two positions, oldest first."""
+        entries: list[LogEntry] = []
+        messages = read_newest_first(self._reader.log, after=start, upto=ends)
+        finder = PodNameFinder(self._reader, self.formatter.names, ends, ends)
+        total = ends.total_messages - start.total_messages
+        async with aclosing(messages), aclosing(finder):
+            while len(entries) < count and (item := await anext(messages, None)):
+                stored, position = item
+                await finder.find_names(stored)
+                entries += reversed(self.list_entries(stored, position))
+                done = ends.total_messages - position.total_messages + 1
+                if done % _MESSAGES_PER_REPORT == 0:
+                    self._reader.on_progress(QueryProgress("reading", done, total))
+        return entries[:count][::-1]
 
 
 async def read_events(
@@ -131,42 +244,43 @@ async def read_events(
     namespace: str = "",
     pod: str,
     since: str,
+    after: str = "",
     until: str = "",
     tail: int | None = None,
     routine: bool = True,
     follow: bool,
 ) -> AsyncGenerator[LogEntry, None]:
     """Yield the matching events of both streams, oldest first. See `History.events`."""
-    if until and follow:
-        raise BadSettings("--until cannot be combined with --follow or --watch: leave out one")
-    log, formatter = reader.log, LogFormatter()
-    ends = await StreamPositions.from_log(log)
-    identities = {stream: (await log.info(stream)).identity for stream in Stream}
+    check_event_options(since=since, after=after, until=until, tail=tail, follow=follow)
+    resumed = parse_event_position(after) if after else None
+    log = reader.log
+    # DECISIONS comes first for the same reason as in `StreamPositions.from_log`.
+    infos = {stream: await log.info(stream) for stream in (Stream.DECISIONS, Stream.OBSERVATIONS)}
+    ends = StreamPositions(*(info.last for info in infos.values()))
     wanted = await build_event_filter(
-        reader, ends, cluster=cluster, namespace=namespace, pod=pod, since=since, follow=follow
+        reader,
+        ends,
+        cluster=cluster,
+        namespace=namespace,
+        pod=pod,
+        since=since,
+        routine=routine,
+        follow=follow,
     )
+    if resumed is not None:
+        start = await find_resume_start(log, resumed, infos)
+    else:
+        start = wanted.since or await find_position_before(log, ends, wanted.since_ns)
     if until:
         ends = (await reader.locate_period(since, until))[1].ends
-
-    def list_entries(stored: StoredMessage) -> Iterator[LogEntry]:
-        for index, line in enumerate(formatter.format_message(stored)):
-            if wanted.matches(line) and (routine or not line.quiet):
-                yield LogEntry(line=line, index=index, stream_identities=identities)
-
-    newest: deque[LogEntry] = deque(maxlen=tail)
-    done = 0
-    async with aclosing(read_chronologically(log, ends, since_ns=wanted.since_ns)) as messages:
-        async for stored in messages:
-            newest.extend(list_entries(stored))
-            while tail is None and newest:
-                yield newest.popleft()
-            done += 1
-            if tail is not None and done % _MESSAGES_PER_REPORT == 0:
-                reader.on_progress(QueryProgress("reading", done, ends.total_messages))
-    for entry in newest:
-        yield entry
-    if follow:
-        async with aclosing(follow_chronologically(log, ends)) as messages:
-            async for stored in messages:
-                for entry in list_entries(stored):
-                    yield entry
+    lister = _EventLister(reader, wanted, {stream: info.identity for stream, info in infos.items()})
+    if tail is not None:
+        for entry in await lister.read_tail(tail, start, ends):
+            yield entry
+        start = ends
+    messages = read_chronologically(log, ends, start=start, follow=follow)
+    async with aclosing(lister.read_forward(messages, start, ends)) as entries:
+        async for entry in entries:
+            line = entry.line
+            if resumed is None or not resumed.includes(line.stream, line.sequence, entry.index):
+                yield entry

@@ -154,6 +154,7 @@ class History:
         namespace: str = "",
         pod: str = "",
         since: str = "",
+        after: str = "",
         until: str = "",
         tail: int | None = None,
         routine: bool = True,
@@ -165,7 +166,8 @@ class History:
             cluster: Only the events of this cluster.
             namespace: Only the events of the elected pods in this namespace.
             pod: Only the events of this pod.
-            since: The earliest time, which must not be a position.
+            since: The earliest point in time.
+            after: The `position` of an event from an earlier call, after which to resume.
             until: The latest point in time.
             tail: Only this many of the newest events.
             routine: Whether to include heartbeats and other routine events.
@@ -177,6 +179,7 @@ class History:
             namespace=namespace,
             pod=pod,
             since=since,
+            after=after,
             until=until,
             tail=tail,
             routine=routine,

@@ -211,13 +211,14 @@ def log_line_to_dict(line: LogLine) -> dict[str, object]:
     }
 
 
-def encode_log_line(line: LogLine) -> bytes:
-    """Encode a log line as JSON, including the complete event."""
-    return _encoder.encode({**log_line_to_dict(line), "subject": line.subject, "event": line.event})
+def encode_log_line(line: LogLine, position: str = "") -> bytes:
+    """Encode a log line as JSON, including the complete event and its position for `--after`."""
+    fields = {"subject": line.subject, "position": position, "event": line.event}
+    return _encoder.encode({**log_line_to_dict(line), **fields})
 
 
 def encode_cloud_event(
-    line: LogLine, event_index: int, stream_identities: Mapping[Stream, str]
+    line: LogLine, event_index: int, stream_identities: Mapping[Stream, str], position: str
 ) -> bytes:
     """Encode a line's event as a JSON CloudEvent 1.0 (github.com/cloudevents/spec).
 
@@ -225,6 +226,7 @@ def encode_cloud_event(
         line: The line, which must have a decoded event.
         event_index: The index of the event within its message.
         stream_identities: The identity of each stream, which distinguishes federations.
+        position: The event's position for `mcs log --after`, which is an extension attribute.
     """
     assert line.event is not None
     subject = replace_control_characters("/".join(line.proxy or line.clusters[:1]))
@@ -235,6 +237,7 @@ def encode_cloud_event(
         "type": f"{_CLOUD_EVENT_TYPE_PREFIX}.{line.event.__struct_config__.tag}",
         "time": format_iso_time(line.time_ns),
         **({"subject": subject} if subject else {}),
+        "position": position,
         "datacontenttype": "application/json",
         "data": line.event,
     }

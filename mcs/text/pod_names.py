@@ -37,17 +37,19 @@ class PodNameIndex:
 
     def __init__(self) -> None:
         self.proxies: dict[str, ProxyName] = {}
-        # The placements of local pods, which have no separate delegate.
-        self._in_place: set[str] = set()
+        # For each placement, whether the pod is local, in which case it has no separate delegate.
+        self._in_place: dict[str, bool] = {}
         self._pods: dict[tuple[str, str], tuple[str, str]] = {}
 
     def record_state(self, state: State) -> None:
         """Record the names of all proxies in a state, whose events may have been trimmed."""
         for uid, proxy in state.backlog.proxies.items():
             self.proxies[uid] = ProxyName(proxy.source, proxy.namespace, proxy.name)
-        self._in_place |= {
-            id for id, placement in state.ledger.placements.items() if placement.runs_locally
-        }
+        for id, placement in state.ledger.placements.items():
+            if placement.name:
+                name = ProxyName(placement.source, placement.namespace, placement.name)
+                self.proxies.setdefault(placement.uid, name)
+                self._in_place[id] = placement.runs_locally
 
     def record_event(self, event: Observation | Decision, source: str = "") -> None:
         """Record the pod names in an event, where `source` is the cluster that observed it."""
@@ -56,8 +58,9 @@ class PodNameIndex:
                 self.proxies[event.uid] = ProxyName(source, event.namespace, event.name)
             case PlacementDecision() | ProxyDecision():
                 self.proxies[event.uid] = ProxyName(event.source, event.namespace, event.name)
-                if isinstance(event, PodPlaced) and event.in_place:
-                    self._in_place.add(event.placement)
+                if isinstance(event, PlacementDecision):
+                    is_local = (event.source, event.name) == (event.target, event.delegate)
+                    self._in_place[event.placement] = is_local
             case PodObserved():
                 self._pods[source, event.uid] = (event.namespace, event.name)
             case PodsObserved() if event.fits:
@@ -66,6 +69,14 @@ class PodNameIndex:
             case _:
                 # Other events contain no pod names.
                 pass
+
+    def has_placement(self, placement: str) -> bool:
+        """Return whether the index can describe the delegate of a placement."""
+        return placement in self._in_place
+
+    def has_pod(self, cluster: str, uid: str) -> bool:
+        """Return whether the index has the name of a pod that is not elected."""
+        return (cluster, uid) in self._pods
 
     def find_proxy(self, event: Observation | Decision) -> tuple[str, ProxyName | None]:
         """Return the uid and name of the proxy that an event is about.
@@ -99,7 +110,7 @@ class PodNameIndex:
     def format_delegate(self, placement: str) -> StyledText:
         """Return `delegate of <pod>` for a placement, or only the pod's name if it runs locally."""
         name, attempt = self.format_placement(placement)
-        role = "" if placement in self._in_place else "delegate of "
+        role = "" if self._in_place.get(placement) else "delegate of "
         return build_text(role, name, quiet(f" (attempt {attempt})") if attempt > 1 else "")
 
     def format_pod(self, cluster: str, uid: str) -> TextSpan:

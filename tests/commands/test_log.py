@@ -129,3 +129,14 @@ async def test_tail_prints_old_events_without_waiting_for_a_new_event(tmp_path):
         await connection.close()
 
     assert [each.line.proxy.name for each in (first, second)] == ["pod-u1", "pod-u2"]
+
+
+def test_each_output_format_shows_a_position_that_after_accepts(printed, capsys):
+    events = printed("-o", "cloudevents", "--all")
+    with pytest.raises(SystemExit):
+        cli.main(["log", "--log", str(RECORDED), "-o", "wide", "--all"])
+    in_text = [line.split()[0] for line in capsys.readouterr().out.splitlines()]
+
+    assert [each["position"] for each in events] == in_text
+    assert [each["position"] for each in printed("-o", "json")] == in_text
+    assert printed("-o", "cloudevents", "--all", "--after", in_text[99]) == events[100:]

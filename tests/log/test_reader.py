@@ -5,7 +5,13 @@ from contextlib import aclosing
 
 import pytest
 
-from mcs.log.reader import StreamPositions, fold, read_chronologically, read_timestamp_ns
+from mcs.log.reader import (
+    StreamPositions,
+    find_last_matching_sequence,
+    fold,
+    read_chronologically,
+    read_timestamp_ns,
+)
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
@@ -198,3 +204,17 @@ async def test_the_timestamp_of_a_message_is_the_time_at_which_nats_stored_it():
 
     assert await read_timestamp_ns(log.connection, Stream.OBSERVATIONS, 1) == int(START_S * 1e9)
     assert await read_timestamp_ns(log.connection, Stream.OBSERVATIONS, 9) == 0
+
+
+@pytest.mark.parametrize("first", [1, 7, 5001])
+async def test_a_search_finds_the_last_match_at_any_distance_from_the_end(first):
+    log = Log()
+    log.add(*["mcs.obs.a.x"] * 5000)
+    log.broker.trim(Stream.OBSERVATIONS, first)
+    ends = await StreamPositions.from_log(log.connection)
+
+    for last in (*range(12), *range(900, 910), 4488, 4489, *range(4990, 5001)):
+        found = await find_last_matching_sequence(
+            log.connection, Stream.OBSERVATIONS, ends, lambda each, last=last: each.sequence <= last
+        )
+        assert found == (last if last >= first else 0)

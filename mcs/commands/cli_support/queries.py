@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
@@ -15,7 +14,6 @@ from mcs.commands.cli_support.messages import print_warning
 from mcs.commands.cli_support.progress import QueryProgressDisplay
 from mcs.log.points_in_time import parse_point_in_time
 from mcs.query.history import History
-from mcs.text.times import parse_time_to_ns
 
 T = TypeVar("T")
 
@@ -43,12 +41,6 @@ def validate_point_in_time_options(*texts: str) -> None:
     """Reject invalid values of options such as `--at` before connecting to the log."""
     for text in texts:
         parse_point_in_time(text, 0.0)
-
-
-def validate_time_options(*texts: str) -> None:
-    """Reject invalid values of options that accept only times, before connecting to the log."""
-    for text in filter(None, texts):
-        parse_time_to_ns(text, time.time())
 
 
 def _find_command_name() -> str:

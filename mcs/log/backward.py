@@ -1,0 +1,82 @@
+"""Reads the log from newer to older messages, so that the cost depends only on the distance.
+
+NATS delivers messages only in ascending order. These functions therefore read windows of sequences,
+and reverse each window.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import Final
+
+from mcs.log.ranges import read_message_range
+from mcs.log.reader import StreamPositions, get_chronological_key
+from mcs.ports import EventLog, StoredMessage, Stream
+
+_FIRST_WINDOW: Final = 256
+# Each window costs several round trips, and a reader fetches up to 3,000 messages beyond the end of
+# its window. Later windows are therefore sized to contain about this many messages.
+_WINDOW_MESSAGES: Final = 4000
+_MAX_GROWTH: Final = 16
+# A window is held in memory. This limit matters if a burst precedes a long quiet period.
+_MAX_WINDOW: Final = 250_000
+
+
+async def read_backward(
+    log: EventLog,
+    stream: Stream,
+    *,
+    upto: int,
+    after: int = 0,
+    subject: str = "",
+    window: int = _FIRST_WINDOW,
+) -> AsyncGenerator[StoredMessage, None]:
+    """Yield the stored messages from sequence `upto` down to `after + 1`, newest first.
+
+    Args:
+        log: The log to read.
+        stream: The stream to read.
+        upto: The sequence of the newest message.
+        after: The sequence before the oldest message. Trimmed messages are left out.
+        subject: A subject filter. With a filter, the messages of the last few milliseconds can be
+            missing, because a replica of the stream reports where the subject ends.
+        window: The number of sequences in the first window.
+    """
+    after = max(after, (await log.info(stream)).first - 1)
+    if subject and upto > after:
+        last = await log.last(stream, subject)
+        upto = min(upto, last.sequence if last else 0)
+    while upto > after:
+        low = max(after, upto - window)
+        reading = read_message_range(log, stream, after=low, upto=upto, subject=subject)
+        async with aclosing(reading):
+            messages = [stored async for stored in reading]
+        for stored in reversed(messages):
+            yield stored
+        upto = low
+        fitting = window * _WINDOW_MESSAGES // max(1, len(messages))
+        window = min(fitting, window * _MAX_GROWTH, _MAX_WINDOW)
+
+
+async def read_newest_first(
+    log: EventLog, *, after: StreamPositions, upto: StreamPositions
+) -> AsyncGenerator[tuple[StoredMessage, StreamPositions], None]:
+    """Yield the messages of both streams in the reverse order of `read_chronologically`.
+
+    Each message comes with the position in the log that ends with this message.
+    """
+    sources = {
+        stream: read_backward(
+            log, stream, after=after.get_sequence(stream), upto=upto.get_sequence(stream)
+        )
+        for stream in Stream
+    }
+    async with aclosing(sources[Stream.OBSERVATIONS]), aclosing(sources[Stream.DECISIONS]):
+        heads = {stream: await anext(source, None) for stream, source in sources.items()}
+        position = upto
+        while head := max(filter(None, heads.values()), key=get_chronological_key, default=None):
+            yield head, position
+            stream = Stream.of(head.subject)
+            position = position.move_to(stream, head.sequence - 1)
+            heads[stream] = await anext(sources[stream], None)
