@@ -6,12 +6,14 @@ and reverse each window.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Final
 
 from mcs.log.ranges import read_message_range
-from mcs.log.reader import StreamPositions, get_chronological_key
+from mcs.log.reader import StreamPositions, get_chronological_key, read_log_beginning
+from mcs.log.search import find_last_sequence
 from mcs.ports import EventLog, StoredMessage, Stream
 
 _FIRST_WINDOW: Final = 256
@@ -80,3 +82,22 @@ async def read_newest_first(
             stream = Stream.of(head.subject)
             position = position.move_to(stream, head.sequence - 1)
             heads[stream] = await anext(sources[stream], None)
+
+
+async def find_position_before(
+    log: EventLog, ends: StreamPositions, time_ns: int, margin: int = 0
+) -> StreamPositions:
+    """Find the position after which to read, in order to get all messages since a Unix time.
+
+    The position is moved back by `margin` messages in each stream, but never before the beginning
+    of the log. For the time 0, the result is the beginning of the log.
+    """
+    beginning = await read_log_beginning(log)
+    if not time_ns:
+        return beginning
+
+    async def find(stream: Stream) -> int:
+        last = await find_last_sequence(log, stream, ends, lambda each: each.time_ns, time_ns - 1)
+        return max(beginning.get_sequence(stream), last - margin)
+
+    return StreamPositions(*await asyncio.gather(find(Stream.DECISIONS), find(Stream.OBSERVATIONS)))

@@ -21,13 +21,6 @@ _PAGE_SIZE: Final = 1000
 # New messages are collected for this long, so that both streams can be sorted together.
 _BATCH_S: Final = 0.1
 _POLL_S: Final = 1.0
-# The number of extra messages to read before the requested start time. They contain the names of
-# pods that later events refer to only by UID.
-_LOOKBACK_MESSAGES: Final = 20_000
-# A search requests several messages at once, so each round trip divides its range by this number.
-_SEARCH_FANOUT: Final = 8
-# The first round trip of a search covers up to `_SEARCH_FANOUT ** 4` messages before the end.
-_FIRST_PROBES: Final = 5
 
 
 class StreamPositions(NamedTuple):
@@ -117,7 +110,6 @@ async def read_chronologically(
     log: EventLog,
     end_position: StreamPositions,
     *,
-    since_ns: int = 0,
     start: StreamPositions | None = None,
     follow: bool = False,
 ) -> AsyncGenerator[StoredMessage, None]:
@@ -128,13 +120,11 @@ async def read_chronologically(
     Args:
         log: The log to read.
         end_position: The position at which to stop, or from which to follow.
-        since_ns: The earliest Unix time of interest. Some earlier messages are yielded too, because
-            they contain the names of pods that later events refer to only by uid.
-        start: The exact position after which to begin, as an alternative to `since_ns`.
+        start: The position after which to begin. The default is the beginning of the log.
         follow: Whether to continue with new messages indefinitely.
     """
     if start is None:
-        start = await find_position_before(log, end_position, since_ns, _LOOKBACK_MESSAGES)
+        start = await read_log_beginning(log)
     sources = {
         stream: read_message_range(
             log, stream, after=start.get_sequence(stream), upto=end_position.get_sequence(stream)
@@ -151,6 +141,12 @@ async def read_chronologically(
         async with aclosing(follow_chronologically(log, end_position)) as news:
             async for stored in news:
                 yield stored
+
+
+async def read_log_beginning(log: EventLog) -> StreamPositions:
+    """Return the position before the oldest message of each stream."""
+    infos = await asyncio.gather(log.info(Stream.DECISIONS), log.info(Stream.OBSERVATIONS))
+    return StreamPositions(*(info.first - 1 for info in infos))
 
 
 async def read_timestamp_ns(log: EventLog, stream: Stream, sequence: int) -> int:
@@ -170,67 +166,6 @@ async def read_newest_timestamp_ns(log: EventLog, end_position: StreamPositions)
             for stream in Stream
         ]
     )
-
-
-async def find_position_before(
-    log: EventLog, ends: StreamPositions, time_ns: int, margin: int = 0
-) -> StreamPositions:
-    """Find the position after which to read, in order to get all messages since a Unix time.
-
-    The position is moved back by `margin` messages in each stream, but never before the beginning
-    of the log. For the time 0, the result is the beginning of the log.
-    """
-
-    async def find(stream: Stream) -> int:
-        last_trimmed = (await log.info(stream)).first - 1
-        if not time_ns:
-            return last_trimmed
-        before = await find_last_matching_sequence(
-            log, stream, ends, lambda stored: stored.time_ns < time_ns
-        )
-        return max(last_trimmed, before - margin)
-
-    return StreamPositions(*await asyncio.gather(find(Stream.DECISIONS), find(Stream.OBSERVATIONS)))
-
-
-async def find_last_matching_sequence(
-    log: EventLog,
-    stream: Stream,
-    end_position: StreamPositions,
-    predicate: Callable[[StoredMessage], bool],
-) -> int:
-    """Find the sequence of the last message that satisfies a predicate, or 0 if none does.
-
-    The predicate must be true up to some message and false after it. Messages that are trimmed
-    during the search count as true. The search starts at the end, so its cost depends on the
-    distance of the result from the end, and not on the length of the log.
-    """
-    first = (await log.info(stream)).first
-    end = end_position.get_sequence(stream)
-    # The predicate is true up to `low`, and false from `high` on.
-    low = first - 1
-    high = end + 1
-
-    async def probe(descending: list[int]) -> None:
-        nonlocal low, high
-        messages = await asyncio.gather(*(log.get(stream, each) for each in descending))
-        for sequence, stored in zip(descending, messages, strict=True):
-            if stored is None or predicate(stored):
-                low = sequence
-                return
-            high = sequence
-
-    powers = range(_FIRST_PROBES)
-    while low < first:
-        sequences = {max(first, end + 1 - _SEARCH_FANOUT**power) for power in powers}
-        if high <= first:
-            return 0
-        await probe(sorted(sequences, reverse=True))
-        powers = range(powers.stop, powers.stop + 1)
-    while high - low > 1:
-        step = -(-(high - low) // _SEARCH_FANOUT)
-        await probe(list(range(high - step, low, -step)))
-    return low
 
 
 def get_chronological_key(stored: StoredMessage) -> tuple[int, bool]:

@@ -16,7 +16,8 @@ from typing import Final
 import msgspec
 
 from mcs.errors import BadSettings, BeforeLog, NoSuchMoment
-from mcs.log.reader import StreamPositions, find_last_matching_sequence, get_chronological_key
+from mcs.log.backward import find_position_before
+from mcs.log.reader import StreamPositions
 from mcs.ports import EventLog, StoredMessage, Stream, StreamInfo
 
 _NUMBER: Final = r"\d{1,19}"
@@ -138,13 +139,11 @@ async def find_resume_start(
         return start
     if stored is None:
         return start
-    other = next(stream for stream in Stream if stream is not position.stream)
     ends = StreamPositions(infos[Stream.DECISIONS].last, infos[Stream.OBSERVATIONS].last)
-    key = get_chronological_key(stored)
-    before = await find_last_matching_sequence(
-        log, other, ends, lambda each: get_chronological_key(each) < key
-    )
-    return start.move_to(other, max(before, infos[other].first - 1))
+    # Observations come first among the messages with the same timestamp.
+    time_ns = stored.time_ns + (1 if position.stream is Stream.DECISIONS else 0)
+    before = await find_position_before(log, ends, time_ns)
+    return before.move_to(position.stream, position.sequence - 1)
 
 
 def _check_range(stream: Stream, after: int, position: EventPosition, info: StreamInfo) -> None:

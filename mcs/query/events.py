@@ -10,11 +10,10 @@ import msgspec
 
 from mcs.errors import BadName, BadSettings
 from mcs.events import Decision, Observation
-from mcs.log.backward import read_newest_first
+from mcs.log.backward import find_position_before, read_newest_first
 from mcs.log.points_in_time import PointInTimeKind, parse_point_in_time
 from mcs.log.reader import (
     StreamPositions,
-    find_position_before,
     read_chronologically,
 )
 from mcs.names import PodKey

@@ -19,6 +19,7 @@ import msgspec
 from mcs.errors import BadFrame
 from mcs.events import DecisionFrame, codec
 from mcs.events.frames import digest
+from mcs.log.backward import find_position_before
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.ranges import read_message_range
@@ -39,6 +40,9 @@ _YIELD_S: Final = 0.05
 
 DecisionIterator = AsyncGenerator[StoredMessage, None]
 """An iterator that reads decisions ahead of the playback."""
+# The number of extra messages to read before the requested start time. They contain the names of
+# pods that later events refer to only by UID.
+_LOOKBACK_MESSAGES: Final = 20_000
 
 
 class PlaybackSpeed(msgspec.Struct, frozen=True, kw_only=True):
@@ -139,7 +143,10 @@ class LogPlayer:
             self._log, Stream.DECISIONS, after=decided, upto=self._ends.decisions
         )
         try:
-            messages = read_chronologically(self._log, self._ends, since_ns=self._pace.since_ns)
+            start = await find_position_before(
+                self._log, self._ends, self._pace.since_ns, _LOOKBACK_MESSAGES
+            )
+            messages = read_chronologically(self._log, self._ends, start=start)
             async with aclosing(messages):
                 async for stored in messages:
                     lines = tuple(formatter.format_message(stored))

@@ -5,9 +5,9 @@ from contextlib import aclosing
 
 import pytest
 
+from mcs.log.backward import find_position_before
 from mcs.log.reader import (
     StreamPositions,
-    find_last_matching_sequence,
     fold,
     read_chronologically,
     read_timestamp_ns,
@@ -35,9 +35,10 @@ class Log:
             self.broker.store([(subject, b"{}")])
             self.clock.elapsed_s += 1
 
-    async def read(self, **options):
+    async def read(self, since_ns=0, margin=0):
         ends = await StreamPositions.from_log(self.connection)
-        messages = read_chronologically(self.connection, ends, **options)
+        start = await find_position_before(self.connection, ends, since_ns, margin)
+        messages = read_chronologically(self.connection, ends, start=start)
         async with aclosing(messages):
             return [stored.subject async for stored in messages]
 
@@ -73,21 +74,17 @@ async def test_a_read_ignores_messages_appended_after_it_started():
     assert [stored.subject async for stored in messages] == ["mcs.obs.a.x"]
 
 
-async def test_reading_from_a_start_time_also_yields_a_limited_number_of_earlier_messages(
-    monkeypatch,
-):
-    monkeypatch.setattr("mcs.log.reader._LOOKBACK_MESSAGES", 2)
+async def test_reading_from_a_start_time_also_yields_a_limited_number_of_earlier_messages():
     log = Log()
     log.add(*[f"mcs.obs.a.{number}" for number in range(10)])
 
     since_ns = int((START_S + 7) * 1e9)
 
-    assert await log.read(since_ns=since_ns) == [f"mcs.obs.a.{n}" for n in (5, 6, 7, 8, 9)]
+    assert await log.read(since_ns, margin=2) == [f"mcs.obs.a.{n}" for n in (5, 6, 7, 8, 9)]
 
 
 @pytest.mark.parametrize("second", [0, 3, 9, 100])
-async def test_reading_from_a_start_time_yields_all_later_messages(second, monkeypatch):
-    monkeypatch.setattr("mcs.log.reader._LOOKBACK_MESSAGES", 0)
+async def test_reading_from_a_start_time_yields_all_later_messages(second):
     log = Log()
     log.add(*[f"mcs.obs.a.{number}" for number in range(10)])
     log.broker.trim(Stream.OBSERVATIONS, 3)
@@ -204,17 +201,3 @@ async def test_the_timestamp_of_a_message_is_the_time_at_which_nats_stored_it():
 
     assert await read_timestamp_ns(log.connection, Stream.OBSERVATIONS, 1) == int(START_S * 1e9)
     assert await read_timestamp_ns(log.connection, Stream.OBSERVATIONS, 9) == 0
-
-
-@pytest.mark.parametrize("first", [1, 7, 5001])
-async def test_a_search_finds_the_last_match_at_any_distance_from_the_end(first):
-    log = Log()
-    log.add(*["mcs.obs.a.x"] * 5000)
-    log.broker.trim(Stream.OBSERVATIONS, first)
-    ends = await StreamPositions.from_log(log.connection)
-
-    for last in (*range(12), *range(900, 910), 4488, 4489, *range(4990, 5001)):
-        found = await find_last_matching_sequence(
-            log.connection, Stream.OBSERVATIONS, ends, lambda each, last=last: each.sequence <= last
-        )
-        assert found == (last if last >= first else 0)
