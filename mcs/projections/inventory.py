@@ -99,6 +99,7 @@ class Inventory:
         priority: int = 0,
         is_permanent: bool | None = None,
         namespace: str = "",
+        report_sequence: int = 0,
     ) -> None:
         """Count the requests of a pod that mcs does not manage as used on the pod's node."""
         before = self.pods.observe(
@@ -110,17 +111,20 @@ class Inventory:
             priority=priority,
             is_permanent=is_permanent,
             namespace=namespace,
+            report_sequence=report_sequence,
         )
         self._bookings.recompute_node_overcommitment(cluster, node)
         if before is not None:
             self._bookings.recompute_node_overcommitment(cluster, before)
 
-    def observe_pods(self, cluster: str, event: PodsObserved, resync_sequence: int) -> None:
+    def observe_pods(
+        self, cluster: str, event: PodsObserved, resync_sequence: int, report_sequence: int = 0
+    ) -> None:
         """Count the requests of many pods that mcs does not manage as used on their nodes.
 
         The caller must first check with `event.fits` that the event is well formed.
         """
-        self.pods.observe_many(self._ensure_usage(cluster), event, resync_sequence)
+        self.pods.observe_many(self._ensure_usage(cluster), event, resync_sequence, report_sequence)
         self._bookings.recompute_cluster_overcommitment(cluster)
 
     def drop_pod(self, cluster: str, uid: str) -> None:
@@ -244,6 +248,7 @@ class Inventory:
                 cluster: dump_pods(
                     self.pods.iterate(self._ensure_usage(cluster)),
                     self.pods.list_namespaces(cluster),
+                    self.pods.list_report_sequences(cluster),
                 )
                 for cluster in self.pods.rows
             },
@@ -261,6 +266,8 @@ class Inventory:
             self.pods.rows.setdefault(cluster, {})
             for resync, event in convert_pods_dump_to_events(pods):
                 self.pods.observe_many(self._ensure_usage(cluster), event, resync)
+            if pods.report:
+                self.pods.restore_report_sequences(cluster, pods.uid, pods.report)
         # The following loops restore the saved objects in two steps. First, a method such as
         # `allocate` rebuilds the indexes, but creates an object that lacks some of the saved
         # fields. Then that object is replaced with the complete object from the snapshot.

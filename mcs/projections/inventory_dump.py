@@ -18,7 +18,8 @@ class PodsDump(msgspec.Struct):
     `node` and `request` are indexes into `nodes` and `requests`. `priorities` has one entry for
     each entry of `requests`, or is empty if all pods have priority 0. `permanent` has the same
     form, and is empty if the agent does not report which pods are permanent. `namespace` has
-    indexes into `namespaces`, and is empty in the snapshots of older versions.
+    indexes into `namespaces`, and `report` has the sequence of each pod's last report. Both are
+    empty in the snapshots of older versions.
     """
 
     uid: list[str] = []
@@ -31,6 +32,7 @@ class PodsDump(msgspec.Struct):
     permanent: list[bool | None] = []
     namespace: list[int] = []
     namespaces: list[str] = []
+    report: list[int] = []
 
 
 class InventoryDump(msgspec.Struct):
@@ -43,14 +45,17 @@ class InventoryDump(msgspec.Struct):
 
 
 def dump_pods(
-    pods: Iterator[tuple[str, str, Resources, int, int, bool | None]], namespaces: Iterable[str]
+    pods: Iterator[tuple[str, str, Resources, int, int, bool | None]],
+    namespaces: Iterable[str],
+    report_sequences: Iterable[int] = (),
 ) -> PodsDump:
     """Convert a tuple for each pod into the column-oriented form that snapshots store.
 
     Each tuple holds the pod's UID, node and requests, the sequence of the last full resync that
-    listed the pod, its priority, and whether it is permanent. `namespaces` has the same order.
+    listed the pod, its priority, and whether it is permanent. The other arguments have the same
+    order.
     """
-    dump = PodsDump()
+    dump = PodsDump(report=list(report_sequences))
     nodes: dict[str, int] = {}
     distinct: dict[tuple[int, bool | None, tuple[tuple[str, int], ...]], int] = {}
     for uid, node, requests, resync, priority, is_permanent in pods:

@@ -105,6 +105,7 @@ def _fold_pod(
         priority=event.priority,
         is_permanent=event.is_permanent,
         namespace=event.namespace,
+        report_sequence=state.observed.sequence,
     )
 
 
@@ -113,7 +114,7 @@ def _fold_pods(
 ) -> str | None:
     if not event.fits:
         return "columns of different lengths"
-    state.inventory.observe_pods(frame.cluster, event, resync)
+    state.inventory.observe_pods(frame.cluster, event, resync, state.observed.sequence)
     return None
 
 

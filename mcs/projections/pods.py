@@ -5,8 +5,9 @@ The row of a pod holds its node (a `NodeNumberRegistry` number), its requests an
 hash for each pod. It is updated at the end of a cycle, for the rows that changed.
 
 A row also holds the pod's namespace, so that `mcs usage` can attribute a pod whose report has been
-trimmed from the log. The namespace is not hashed, and older snapshots lack it, so no decision may
-depend on it.
+trimmed from the log. It also holds the sequence of the pod's last report, from which `mcs get pods`
+reads the pod's name. These two values are not hashed, and older snapshots lack them, so no decision
+may depend on them.
 """
 
 from __future__ import annotations
@@ -51,6 +52,7 @@ class UnmanagedPods:
         # times faster through a memoryview than through the array.
         self._views: tuple[memoryview, ...] = ()
         self._namespaces = np.zeros(0, object)
+        self._reports = np.zeros(0, np.int64)
         self._hashes: HashArray = np.zeros((0, 2), np.uint64)
         self._total: HashArray = np.zeros(2, np.uint64)
         self._marked: list[int] = []
@@ -98,6 +100,19 @@ class UnmanagedPods:
     def list_namespaces(self, cluster: str) -> list[str]:
         """Return the namespace of each pod of a cluster, in the same order as `iterate`."""
         return list(self._namespaces[list(self.rows.get(cluster, {}).values())])
+
+    def get_report_sequence(self, cluster: str, uid: str) -> int:
+        """Return the sequence of a pod's last report, or 0 if an older snapshot lacked it."""
+        return int(self._reports[self.rows[cluster][uid]])
+
+    def list_report_sequences(self, cluster: str) -> list[int]:
+        """Return the report sequence of each pod of a cluster, in the same order as `iterate`."""
+        return list(self._reports[list(self.rows.get(cluster, {}).values())].tolist())
+
+    def restore_report_sequences(self, cluster: str, uids: list[str], sequences: list[int]) -> None:
+        """Set the report sequences of pods that were restored from a snapshot."""
+        rows_by_uid = self.rows[cluster]
+        self._reports[[rows_by_uid[uid] for uid in uids]] = sequences
 
     def count_similar(
         self, usage: NodeUsageTable, uids: Iterable[str], needs_node: Callable[[Resources], object]
@@ -192,6 +207,7 @@ class UnmanagedPods:
         priority: int = 0,
         is_permanent: bool | None = None,
         namespace: str = "",
+        report_sequence: int = 0,
     ) -> str | None:
         """Add or update a pod, and return the name of its previous node, if any."""
         rows_by_uid = self.rows.get(usage.cluster)
@@ -213,11 +229,16 @@ class UnmanagedPods:
         )
         resyncs[row] = resync_sequence
         self._namespaces[row] = sys.intern(namespace)
+        self._reports[row] = report_sequence
         self._marked.append(row)
         return before
 
     def observe_many(
-        self, usage: NodeUsageTable, event: PodsObserved, resync_sequence: int
+        self,
+        usage: NodeUsageTable,
+        event: PodsObserved,
+        resync_sequence: int,
+        report_sequence: int = 0,
     ) -> None:
         """Add or update all pods of a `PodsObserved` event at once.
 
@@ -236,6 +257,7 @@ class UnmanagedPods:
                     priority=pod.priority,
                     is_permanent=pod.is_permanent,
                     namespace=pod.namespace,
+                    report_sequence=report_sequence,
                 )
             return
         rows_by_uid = self.rows.setdefault(usage.cluster, {})
@@ -269,6 +291,7 @@ class UnmanagedPods:
         self._resync[rows[moved]] = resync_sequence
         namespaces = np.array(list(map(sys.intern, event.namespaces)), object)
         self._namespaces[rows] = namespaces[np.array(event.namespace, np.intp)]
+        self._reports[rows] = report_sequence
         self._marked += rows.tolist()
 
     def drop(self, usage: NodeUsageTable, uid: str) -> str | None:
@@ -366,6 +389,7 @@ class UnmanagedPods:
         self._request_column.resize(rows, refcheck=False)
         self._resync.resize(rows, refcheck=False)
         self._namespaces.resize(rows, refcheck=False)
+        self._reports.resize(rows, refcheck=False)
         self._hashes.resize((rows, 2), refcheck=False)
         self._node_column[before:] = _NO_NODE
         self._views = (self._node_column.data, self._request_column.data, self._resync.data)
