@@ -71,9 +71,8 @@ class JetStreamSnapshots:
 
     async def names(self) -> list[str]:
         """Return the names of all snapshots, most recently saved first."""
-        messages = [
-            await self._get_last(subject) for subject in await self._list_subjects(METADATA_PREFIX)
-        ]
+        subjects = await self._list_subjects(METADATA_PREFIX)
+        messages = await asyncio.gather(*map(self._get_last, subjects))
         metas = [(message.sequence, _decode(message)) for message in messages if message]
         present = [(sequence, meta) for sequence, meta in metas if meta and not meta.deleted]
         return [meta.name for _, meta in sorted(present, key=lambda item: item[0], reverse=True)]
