@@ -13,6 +13,7 @@ const REFRESH_FRACTION = 1 / 50;
 const MIN_REFRESH_MS = 10000;
 
 const lookUpDetails = createLookup("line");
+const lookUpWholeLog = createLookup("line");
 
 // Return whether the timeline leaves out older events because the user has chosen no length.
 export const showsReadPart = () => !route.show && live.readSinceMs > 0;
@@ -55,7 +56,7 @@ export function getDetailedTimeline() {
   if (!timeline.begins_ms) return timeline;
   if (getChosenLength() === Infinity) {
     // This request makes the server read the whole log, after which `getTimeline` returns it all.
-    if (route.show && live.readSinceMs) lookUpDetails({ from: toTimestamp(getLogStart()) });
+    if (route.show && live.readSinceMs) lookUpWholeLog({ from: toTimestamp(getLogStart()) });
     return timeline;
   }
   const { from, to } = getVisibleRange();
@@ -64,7 +65,7 @@ export function getDetailedTimeline() {
   const stepMs = followsLog ? Math.max(MIN_REFRESH_MS, getChosenLength() * REFRESH_FRACTION) : 1;
   const steppedFrom = Math.floor(from / stepMs) * stepMs;
   const parameters = { from: toTimestamp(steppedFrom), to: followsLog ? "" : toTimestamp(to) };
-  const revision = `${live.fractionRead === 1} ${Math.floor(to / stepMs)}`;
+  const revision = Math.floor(to / stepMs);
   const details = lookUpDetails(parameters, revision).data?.samples ?? [];
   if (!details.length) return timeline;
   const before = timeline.samples.filter(([ms]) => ms < details[0][0]);

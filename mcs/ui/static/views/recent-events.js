@@ -48,7 +48,7 @@ function renderChangesSince(event, snapshot) {
 // The server reads older events only on demand, so tell the user where the list ends.
 const renderReadPart = (timeline, snapshot) => html`<span class="muted small">
   Since ${formatTime(timeline.read_since_ms, snapshot.time_ms)}.
-  <a href=${linkTo({ show: "all", from: null })}>Show all</a>
+  <a href=${linkTo({ show: "all", from: null })}>Show older</a>
 </span>`;
 
 // Render the events of the federation, or only those of `cluster`.
