@@ -20,8 +20,9 @@ RUN python -m venv /opt/build \
     && pip install --require-hashes --requirement deploy/image/build-requirements.txt
 RUN python -m venv --without-pip /opt/mcs \
     && pip --python /opt/mcs install --require-hashes --requirement deploy/image/requirements.txt
-COPY pyproject.toml README.md LICENSE hatch_build.py ./
-COPY mcs mcs
+# `.dockerignore` selects the files. They include parts of `.git`, if it exists, from which the build
+# reads the commit that `mcs version` shows.
+COPY . .
 RUN pip wheel --no-deps --no-build-isolation --wheel-dir dist . \
     && pip --python /opt/mcs install --no-deps --no-index dist/*.whl \
     && cyclonedx-py environment --pyproject pyproject.toml --output-reproducible \

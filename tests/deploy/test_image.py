@@ -77,8 +77,13 @@ def test_image_tag_in_the_dockerfile_comment_matches_the_version():
     assert set(re.findall(r"mcs:([\w.]+)", DOCKERFILE)) == {__version__}
 
 
-def test_dockerignore_allows_exactly_the_files_that_the_dockerfile_copies():
-    lines = re.findall(r"^COPY (?!--from)(.*)$", DOCKERFILE, re.MULTILINE)
-    kept = re.findall(r"^!(.*)$", (ROOT / ".dockerignore").read_text(), re.MULTILINE)
+def test_dockerignore_allows_only_the_files_that_the_build_needs():
+    rules = (ROOT / ".dockerignore").read_text().splitlines()
+    kept = {rule.removeprefix("!") for rule in rules if rule.startswith("!")}
+    sources = {"deploy/image", "mcs", "hatch_build.py", "pyproject.toml", "README.md", "LICENSE"}
+    history = {
+        f".git/{name}" for name in ("HEAD", "index", "objects", "packed-refs", "refs", "shallow")
+    }
 
-    assert sorted(kept) == sorted(word for line in lines for word in line.split()[:-1])
+    assert "*" in rules
+    assert kept == {*sources, *history, ".gitignore"}
