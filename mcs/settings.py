@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+import mcs
 from mcs.events.decisions import Policy
 from mcs.events.node_pools import NodePoolObserved
 from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
@@ -64,6 +65,8 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
             period is 30 s.
         retry_s: The initial delay before a failed agent restarts.
         retry_max_s: The maximum delay before a failed agent restarts.
+        build: The version and commit of mcs that the agent records in the log. The default has no
+            commit, so that simulations write the same log at every commit.
     """
 
     cluster: str
@@ -87,6 +90,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     leave_s: float = 3.0
     retry_s: float = 1.0
     retry_max_s: float = 30.0
+    build: str = mcs.__version__
 
     @property
     def all_labels(self) -> dict[str, str]:
@@ -140,6 +144,9 @@ class SchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
         log_limit_bytes: The size limit of the log, or 0 for no limit. Above 80 % of the limit,
             events are retained for less than `keep_s`.
         trim_every_s: The interval between checks whether the log can be trimmed.
+        hold_schema: The event schema to activate instead of the newest one, or 0 for the newest.
+        build: The version and commit of mcs that the scheduler records in the log and in snapshots.
+            The default has no commit, so that simulations write the same log at every commit.
     """
 
     policy: Policy | None = None
@@ -157,3 +164,5 @@ class SchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
     keep_s: float = 2 * 86_400.0
     log_limit_bytes: int = 0
     trim_every_s: float = 300.0
+    hold_schema: int = 0
+    build: str = mcs.__version__

@@ -21,7 +21,6 @@ import logging
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final, TypeVar
 
-import mcs
 from mcs.agent.context import AgentContext, Controller
 from mcs.agent.leader_election import LeaderElector
 from mcs.agent.membership import (
@@ -263,7 +262,7 @@ class Agent:
             key=self._sealing.renew(),
             roles=self.settings.roles,
             kubernetes=await self._cluster.version(),
-            version=mcs.__version__,
+            version=self.settings.build,
         )
         return await join_federation(checked_log, self._clock, self.settings.cluster, event)
 

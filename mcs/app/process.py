@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import uuid
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
@@ -11,12 +12,16 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 from prometheus_client import CollectorRegistry, disable_created_metrics
 
+import mcs
 from mcs.adapters.http.health_server import serve_health
 from mcs.adapters.process.lifecycle import configure_logging, run_until_signalled
+from mcs.adapters.process.source_commit import identify_build
 
 # `mcs cert-controller` does not use NATS, so it should not import the client.
 if TYPE_CHECKING:
     from mcs.adapters.nats.event_log import JetStream
+
+_logger = logging.getLogger(__name__)
 
 LoopRunner = Callable[[Coroutine[Any, Any, None]], None]
 
@@ -50,6 +55,7 @@ def run_process(
     configure_logging(
         form=process.log_format, level=process.log_level, component=component, cluster=cluster
     )
+    _logger.info("starting mcs %s", identify_build(mcs.__version__))
     run_loop(run_until_signalled(work))
 
 

@@ -7,6 +7,7 @@ from typing import Any
 import click
 import msgspec
 
+import mcs
 from mcs.commands.cli_support.options import (
     format_help_epilog,
     is_on_command_line,
@@ -57,6 +58,13 @@ from mcs.commands.cli_support.processes import (
     "0 disables the limit.",
 )
 @option_with_env_var(
+    "--hold-schema SCHEMA",
+    type=click.IntRange(min=0),
+    default=0,
+    help="Keep writing this event schema after an upgrade, so that you can roll back to the "
+    "release that uses it. `mcs version` shows the active schema. 0 activates the newest schema.",
+)
+@option_with_env_var(
     "--rehearse POLICY",
     hidden=True,
     help="Try this policy without placing pods. The process reads the event log, never becomes "
@@ -68,10 +76,12 @@ def scheduler(**options: Any) -> None:
     You can run several replicas. One replica is active, and the others are on standby.
 
     Give all replicas the same values for the options that --help marks with "(policy)". Otherwise,
-    a failover changes how pods are scheduled.
+    a failover changes how pods are scheduled. The same applies to --hold-schema.
     """
+    from mcs.adapters.process.source_commit import identify_build
     from mcs.app.scheduler import run_scheduler, run_scheduler_dry_run
     from mcs.decisions.policies.registry import parse_scoring_policy
+    from mcs.events.held_schemas import check_policy_allows_hold, check_schema_is_holdable
     from mcs.events.weights import merge_weights, parse_weights
     from mcs.settings import SchedulerSettings
 
@@ -95,7 +105,12 @@ def scheduler(**options: Any) -> None:
         )
         return
     options |= {"keep_s": options["keep"] * 3600, "log_limit_bytes": options["log_limit"] << 20}
-    settings = msgspec.convert({**options, "policy": options}, SchedulerSettings)
+    derived = {"policy": options, "build": identify_build(mcs.__version__)}
+    settings = msgspec.convert(options | derived, SchedulerSettings)
+    if settings.hold_schema:
+        assert settings.policy is not None, "the options always give a policy"
+        check_schema_is_holdable(settings.hold_schema)
+        check_policy_allows_hold(settings.hold_schema, settings.policy)
     run_until_stopped(
         "scheduler", options, run_scheduler(source, settings, to_process_settings(options))
     )

@@ -55,6 +55,12 @@ from mcs.install.ownership import check_no_foreign_owners, create_namespaces
 from mcs.install.plan import InstallOptions, annotate_image_id, build_cluster_manifests
 from mcs.install.platform_warnings import warn_about_platforms_afterwards
 from mcs.install.rollouts import wait_for_replaced_pods, wait_for_workloads
+from mcs.install.schema_change import (
+    SchedulerVariables,
+    collect_scheduler_variables,
+    get_held_schema,
+    review_schema_change,
+)
 from mcs.install.shared_storage import grant_storage, plan_storage_grant
 from mcs.install.site_values import (
     apply_values_to_sites,
@@ -116,7 +122,7 @@ async def install(
             confirm_join(sites)
         earlier = folder.list_clusters()
         layout, planned = await _plan(found, sites, options, folder, earlier)
-        for warning in list_option_warnings(options, sites, _list_known_clusters(sites, folder)):
+        for warning in await _list_plan_warnings(planned, sites, options, folder):
             progress.warn(warning)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
@@ -141,12 +147,35 @@ async def install(
         await finish_nats_upgrade(layout.server, members, folder, progress)
         for site in members if options.share_storage else ():
             await grant_storage(site, _list_known_clusters(sites, folder), progress)
-        cordoned = await wait_for_clusters_to_join(members, folder, progress, options.policy)
+        held = max(map(get_held_schema, _collect_schedulers(planned).values()), default=0)
+        cordoned = await wait_for_clusters_to_join(members, folder, progress, options.policy, held)
         tested = await _omit_switched_off(_omit_untestable(members, cordoned, progress), progress)
         async with warn_about_platforms_afterwards(members, progress):
             await run_test_pods(tested, images, progress)
         for site in layout.ui_sites:
             progress.done(_describe_ui_access(site))
+
+
+async def _list_plan_warnings(
+    planned: Mapping[str, _SitePlan],
+    sites: Sequence[InstallationSite],
+    options: InstallOptions,
+    folder: CredentialsFolder,
+) -> list[str]:
+    """Return the warnings that the user must see before anything changes.
+
+    Raises:
+        BadSettings: A scheduler cannot hold the event schema that its settings name.
+    """
+    schedulers = _collect_schedulers(planned)
+    return [
+        *list_option_warnings(options, sites, _list_known_clusters(sites, folder)),
+        *await review_schema_change(schedulers, folder, shares_storage=options.share_storage),
+    ]
+
+
+def _collect_schedulers(planned: Mapping[str, _SitePlan]) -> SchedulerVariables:
+    return collect_scheduler_variables({name: plan.objects for name, plan in planned.items()})
 
 
 async def _prepare_nats(
@@ -218,7 +247,7 @@ async def render_install_manifests(options: InstallOptions, folder: CredentialsF
     if joins:
         kept.append(f"The clusters join the federation of {', '.join(folder.list_clusters())}")
     settings = [each for site in sites for each in compare_settings(site, objects[site.name])]
-    warnings = list_option_warnings(options, sites, _list_known_clusters(sites, folder))
+    warnings = await _list_plan_warnings(planned, sites, options, folder)
     # The changes come last, where they stay on the screen after the manifests have scrolled past.
     plan = [
         "Plan (nothing was changed):",

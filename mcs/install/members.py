@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.settings_variables import POLICY_VARIABLES, PolicyValues, format_option_name
+from mcs.events.held_schemas import HOLD_VALUE
 from mcs.events.weights import DEFAULT_WEIGHT
 from mcs.install.nats import connect_as_operator
 from mcs.install.rollouts import read_last_log_line
@@ -15,6 +16,7 @@ from mcs.install.waiting import InstallProgress, poll_until_ready
 from mcs.kubernetes.kinds import PODS
 from mcs.projections.state import State
 from mcs.query.listings.clusters import SWITCHED_OFF, describe_cluster_states
+from mcs.query.schema_status import read_schema_status
 from mcs.text.weights import WEIGHTS_NEED_FAIR_SHARING
 
 _TIMEOUT_S = 120.0
@@ -36,8 +38,11 @@ async def wait_for_clusters_to_join(
     folder: CredentialsFolder,
     progress: InstallProgress,
     policy: PolicyValues | None = None,
+    held_schema: int = 0,
 ) -> set[str]:
     """Wait until all clusters have joined the federation and are ready, and `policy` is active.
+
+    If `held_schema` is not 0, also wait until no newer event schema is active.
 
     Returns:
         The names of the clusters that are cordoned, for all sources or for one of `sites`.
@@ -53,12 +58,23 @@ async def wait_for_clusters_to_join(
             for site in sites:
                 if problem := _describe_membership_problem(state, site.name):
                     return f"{site.name} {problem}: {await _read_last_agent_log_line(site)}"
+            if 0 < held_schema < state.schema:
+                return (
+                    f"the active scheduler still uses event schema {state.schema} (if another "
+                    "cluster runs a scheduler too, add it to the command)"
+                )
             return _describe_policy_problem(state, policy or {})
 
         await poll_until_ready(progress, "federation", poll, _TIMEOUT_S)
+        schemas = await read_schema_status(history.reader.log, state)
     verb = "is" if len(sites) == 1 else "are"
     if sites:
         progress.done(f"{', '.join(site.name for site in sites)} {verb} in the federation")
+    if schemas.is_held:
+        progress.warn(
+            f"Note that {schemas.describe_hold()}. To end the hold, run `mcs install` for the "
+            f"scheduler's cluster with --set {HOLD_VALUE}=null"
+        )
     if state.policy.weights and not state.policy.fair_sharing:
         progress.warn(WEIGHTS_NEED_FAIR_SHARING)
     members = [state.membership.members[site.name] for site in sites]

@@ -7,15 +7,18 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from contextlib import AsyncExitStack
+from typing import Final
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
-from mcs.events.frames import SCHEMA
 from mcs.install.nats import connect_as_operator, connect_to_nats_host
 from mcs.install.nats_rollout import apply_nats_server, is_restart_pending, wait_for_reload
 from mcs.install.rollouts import wait_for_replaced_pods
 from mcs.install.sites import InstallationSite
 from mcs.install.waiting import InstallProgress
 from mcs.names import RELAY_APP
+
+# This is not the newest schema, because agents write an older one while the scheduler holds it.
+_FIRST_SCHEMA_WITH_CURRENT_RELAY: Final = 20
 
 
 async def finish_nats_upgrade(
@@ -57,7 +60,7 @@ def _has_paused_relay(site: InstallationSite) -> bool:
 async def _find_clusters_with_old_relays(
     folder: CredentialsFolder, upgraded: Collection[str]
 ) -> set[str]:
-    """Return the other active clusters that have a relay and an agent of an earlier release."""
+    """Return the other active clusters that have a relay and an agent of an early release."""
     async with connect_as_operator(folder) as history:
         members = (await history.at()).membership.members
         return {
@@ -66,5 +69,5 @@ async def _find_clusters_with_old_relays(
             if name not in upgraded
             and member.heartbeat.relay
             and not (member.lost or member.removed)
-            and await history.read_agent_schema_version(name) < SCHEMA
+            and await history.read_agent_schema_version(name) < _FIRST_SCHEMA_WITH_CURRENT_RELAY
         }

@@ -19,6 +19,7 @@ from mcs.deployment.values.trees import (
     mentions_value,
     merge_values,
 )
+from mcs.events.held_schemas import HOLD_VALUE, HOLD_VARIABLE
 from mcs.install.kept_settings import (
     change_variables,
     get_manifest_container,
@@ -51,6 +52,11 @@ def apply_deployment_values(site: InstallationSite, manifest: Json) -> None:
         for key, value in own.get("options", {}).items()
         if value is not None or format_variable_name(key) in read_literal_variables(installed)
     }
+    # After a rollback, the variable is missing, because the installer of an earlier release removes
+    # variables that it does not know. The next upgrade must hold the recorded schema again.
+    held = find_value(site.values, HOLD_VALUE)
+    if group == "scheduler" and held and HOLD_VARIABLE not in read_literal_variables(installed):
+        variables[HOLD_VARIABLE] = format_value(held)
     change_variables(site, manifest, variables)
 
 

@@ -21,6 +21,7 @@ import mcs
 from mcs.errors import BadSnapshot, NewerFormat
 from mcs.events.event import LogPosition
 from mcs.events.frames import SCHEMA
+from mcs.events.held_schemas import HOLDABLE_SCHEMAS
 from mcs.ports import Stream, StreamInfo
 from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import RULES, State
@@ -59,14 +60,21 @@ class SnapshotHeader(_Versions, kw_only=True):
 
 
 def encode_snapshot(
-    state: State, stream_infos: Mapping[Stream, StreamInfo], taken_s: float
+    state: State,
+    stream_infos: Mapping[Stream, StreamInfo],
+    taken_s: float,
+    build: str = mcs.__version__,
 ) -> bytes:
-    """Encode a state as a snapshot. The state must be between two cycles."""
+    """Encode a state as a snapshot. The state must be between two cycles.
+
+    The header names the active schema, so that the release of a held schema accepts the snapshot.
+    That release ignores the newer fields of the state, which have their defaults in such a log.
+    """
     head = SnapshotHeader(
         format=FORMAT,
-        schema=SCHEMA,
+        schema=state.schema if state.schema in HOLDABLE_SCHEMAS else SCHEMA,
         rules=RULES,
-        version=mcs.__version__,
+        version=build,
         taken_s=taken_s,
         decided=state.decided,
         observed=state.observed,

@@ -177,8 +177,9 @@ class Snapshotter:
             return
         self.reset_snapshot_timer(state, self._streams)
         streams, now_s = self._streams, self._clock.now()
+        build = self._settings.build
         # A forked process encodes the state, so the scheduler can keep modifying its own copy.
-        data = self._fork.start(lambda: encode_snapshot(state, streams, now_s))
+        data = self._fork.start(lambda: encode_snapshot(state, streams, now_s, build))
         name = format_snapshot_name(state.decided.sequence, base=base)
         saving = asyncio.create_task(self._save(self._snapshots, name, data))
         self._saving.add(saving)

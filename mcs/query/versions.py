@@ -2,45 +2,76 @@
 
 from __future__ import annotations
 
+from typing import Any, Final
+
 import msgspec
 
-from mcs.errors import BadFrame
+from mcs.errors import BadFrame, BadSnapshot
 from mcs.events import codec, subjects
 from mcs.events.decisions import SchedulerClaimed
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import ClusterJoined
-from mcs.ports import EventLog, StoredMessage, Stream
+from mcs.log.snapshot_format import decode_snapshot_header
+from mcs.log.snapshots import format_snapshot_name
+from mcs.ports import EventLog, Snapshots, StoredMessage, Stream
 from mcs.projections.membership import ClusterMember
 from mcs.projections.state import State
+from mcs.query.schema_status import SchemaStatus, read_schema_status
+
+_MODIFIED_SUFFIX: Final = ".modified"
 
 
-class SchedulerVersion(msgspec.Struct, frozen=True, kw_only=True):
-    """The version of the scheduler that became active last.
+class BuildVersion(msgspec.Struct, frozen=True, kw_only=True):
+    """The version and the commit of a build of mcs.
 
     Attributes:
-        version: The version of mcs, or "" if the scheduler's `SchedulerClaimed` event is no longer
-            in the log.
-        schema: The activated event schema.
-        rules: The activated version of the scheduling rules.
+        version: The version of mcs, or "" if the event that names it is no longer in the log.
+        commit: The Git commit, or "" if it is unknown.
+        modified: Whether the source code had uncommitted changes.
     """
 
     version: str
+    commit: str = ""
+    modified: bool = False
+
+    def format_build(self) -> str:
+        """Return the form that the log stores, such as `0.1.0+e8f8c85a1b2c.modified`."""
+        commit = f"+{self.commit}" if self.commit else ""
+        return self.version + commit + (_MODIFIED_SUFFIX if self.modified else "")
+
+
+def parse_build(text: str) -> dict[str, Any]:
+    """Split a text such as `0.1.0+e8f8c85a1b2c.modified` into the fields of `BuildVersion`."""
+    version, _, label = text.partition("+")
+    commit = label.removesuffix(_MODIFIED_SUFFIX)
+    return {"version": version, "commit": commit, "modified": commit != label}
+
+
+class SchedulerVersion(BuildVersion, frozen=True, kw_only=True):
+    """The version of the scheduler that became active last.
+
+    Attributes:
+        schema: The activated event schema.
+        rules: The activated version of the scheduling rules.
+        holds_schema: Whether the scheduler supports a newer schema than it has activated.
+        can_roll_back: Whether a schema is held, and the release of that schema can read the log.
+    """
+
     schema: int
     rules: int
+    holds_schema: bool = False
+    can_roll_back: bool = False
 
 
-class AgentVersion(msgspec.Struct, frozen=True, kw_only=True):
+class AgentVersion(BuildVersion, frozen=True, kw_only=True):
     """The version of the agent that joined last for a cluster.
 
     Attributes:
-        version: The version of mcs, or "" if the agent's `ClusterJoined` event is no longer in the
-            log.
         schema: The event schema of the agent's newest frame, or None if the log has no such frame.
         kubernetes: The version of the cluster's API server.
     """
 
     cluster: str
-    version: str
     schema: int | None
     kubernetes: str
 
@@ -50,17 +81,29 @@ class FederationVersions(msgspec.Struct, frozen=True, kw_only=True):
 
     scheduler: SchedulerVersion | None
     agents: list[AgentVersion]
+    schemas: SchemaStatus = SchemaStatus()
 
 
-async def read_versions(log: EventLog, state: State) -> FederationVersions:
+async def read_versions(
+    log: EventLog, state: State, snapshots: Snapshots | None = None
+) -> FederationVersions:
     """Read the versions of the scheduler and the agents that are current in `state`."""
     scheduler = None
+    schemas = await read_schema_status(log, state)
     if state.term:
-        version = await _read_scheduler_version(log, state)
-        scheduler = SchedulerVersion(version=version, schema=state.schema, rules=state.rules)
+        build = await _read_scheduler_version(log, state) or await _read_base_version(
+            log, snapshots
+        )
+        scheduler = SchedulerVersion(
+            **parse_build(build),
+            schema=state.schema,
+            rules=state.rules,
+            holds_schema=schemas.is_held,
+            can_roll_back=schemas.can_roll_back,
+        )
     members = sorted(state.membership.members.items())
     agents = [await _read_agent_version(log, member) for _, member in members if not member.removed]
-    return FederationVersions(scheduler=scheduler, agents=agents)
+    return FederationVersions(scheduler=scheduler, agents=agents, schemas=schemas)
 
 
 async def _read_scheduler_version(log: EventLog, state: State) -> str:
@@ -81,6 +124,21 @@ async def _read_scheduler_version(log: EventLog, state: State) -> str:
     return ""
 
 
+async def _read_base_version(log: EventLog, snapshots: Snapshots | None) -> str:
+    """Return the version that saved the snapshot at the start of a trimmed log, or "".
+
+    If the active scheduler's claim was trimmed, that scheduler has saved the snapshot.
+    """
+    first = (await log.info(Stream.DECISIONS)).first
+    if snapshots is None or first == 1:
+        return ""
+    try:
+        data = await snapshots.load(format_snapshot_name(first - 1, base=True))
+        return decode_snapshot_header(data).version
+    except BadSnapshot:
+        return ""
+
+
 async def _read_agent_version(log: EventLog, member: ClusterMember) -> AgentVersion:
     subject = subjects.observation(member.name, subjects.CLUSTER)
     newest = _decode_observation_frame(await log.last(Stream.OBSERVATIONS, subject))
@@ -88,9 +146,10 @@ async def _read_agent_version(log: EventLog, member: ClusterMember) -> AgentVers
     # which contains the agent's version.
     join = _decode_observation_frame(await log.get(Stream.OBSERVATIONS, member.epoch))
     events = join.events if join else ()
+    build = next((each.version for each in events if isinstance(each, ClusterJoined)), "")
     return AgentVersion(
+        **parse_build(build),
         cluster=member.name,
-        version=next((each.version for each in events if isinstance(each, ClusterJoined)), ""),
         schema=newest.schema if newest else None,
         kubernetes=member.version,
     )

@@ -16,6 +16,7 @@ import math
 from typing import Final
 
 from mcs.errors import BadSnapshot, McsError, NewerFormat, Unavailable
+from mcs.events import codec
 from mcs.log.snapshot_format import SnapshotHeader, decode_snapshot, decode_snapshot_header
 from mcs.log.snapshots import (
     check_snapshot_matches_log,
@@ -23,7 +24,7 @@ from mcs.log.snapshots import (
     parse_base_snapshot_sequence,
     parse_snapshot_sequence,
 )
-from mcs.ports import ChildProcessRunner, Clock, EventLog, Snapshots, Storage, Stream
+from mcs.ports import ChildProcessRunner, Clock, EventLog, Snapshots, Storage, StoredMessage, Stream
 from mcs.projections.compaction import CompactionProgress
 from mcs.runtime.timestamps import format_metav1_micro_time
 from mcs.settings import SchedulerSettings
@@ -158,9 +159,23 @@ class LogTrimmer:
         oldest_ns = int((self._clock.now() - keep_s) * 1e9)
         for base in reversed(decided):
             stored = await self._log.get(Stream.DECISIONS, base + 1)
-            if base < self._erased or (stored is not None and stored.time_ns <= oldest_ns):
+            if base < self._erased:
+                return base
+            if stored is None or stored.time_ns > oldest_ns:
+                continue
+            if is_full or not self._is_newer_than_held_schema(stored):
                 return base
         return None
+
+    def _is_newer_than_held_schema(self, stored: StoredMessage) -> bool:
+        """Return whether the release of the held schema cannot read the base before a decision.
+
+        Such a base dates from before the hold. Trimming the log to it would prevent a rollback.
+        """
+        if not self._settings.hold_schema:
+            return False
+        frame, _ = codec.decode_decision(stored.subject, stored.data)
+        return frame.schema > self._settings.hold_schema
 
     async def _validate_base(
         self, snapshots: Snapshots, fork: ChildProcessRunner, name: str

@@ -26,7 +26,6 @@ from typing import Any
 
 import msgspec
 
-import mcs
 from mcs.decisions.cycle import decide, warm_up_caches
 from mcs.decisions.cycle_frames import FramedCycle, build_cycle_frames
 from mcs.errors import (
@@ -50,6 +49,7 @@ from mcs.events.decisions import (
 )
 from mcs.events.features import get_features
 from mcs.events.frames import SCHEMA, ObservationFrame
+from mcs.events.held_schemas import check_log_allows_hold, describe_held_schema
 from mcs.events.observations import Ticked
 from mcs.log.checked_log import IntegrityCheckedLog
 from mcs.log.cross_checks import check_clock_tick_decision_is_stored
@@ -95,7 +95,8 @@ class Scheduler:
         fork: Runs slow work, such as encoding a snapshot, in a forked process.
         storage: If given, the scheduler also trims the log.
         on_active: Called when the scheduler becomes active, before its first cycle.
-        schema: The newest event schema that agents may write. Upgrade tests pass an older one.
+        schema: The newest event schema that this scheduler supports. Upgrade tests pass an older
+            one.
         forecasts: Computes the forecasts that source clusters show on waiting pods.
         run_busy_signal: Runs the sender of busy signals until it is cancelled. A real process does
             this in another thread, because a cycle blocks the event loop. By default, the sender
@@ -134,7 +135,7 @@ class Scheduler:
         self._clock = clock
         self._settings = settings
         self._draw_id = draw_id
-        self._schema = schema
+        self._schema = settings.hold_schema or schema
         self._snapshots = snapshots
         self._on_active = on_active
         self._snapshotter = Snapshotter(snapshots, fork, clock, settings)
@@ -167,6 +168,7 @@ class Scheduler:
         """Run as a standby or as the active scheduler until cancelled.
 
         Raises:
+            BadSettings: The log already uses a schema that is too new for `hold_schema`.
             LogLost: The log lost messages or was replaced.
         """
         busy_signal = asyncio.create_task(self._run_busy_signal(self._busy_sender))
@@ -288,6 +290,9 @@ class Scheduler:
         settings = self._settings
         waited_s, decision_due = 0.0, False
         while True:
+            # Check before every takeover, because another replica may activate a newer schema.
+            if settings.hold_schema:
+                check_log_allows_hold(settings.hold_schema, self.state.schema)
             warm_up_caches(self.state)
             if await self._wait_for_decisions():
                 waited_s, decision_due = 0.0, False
@@ -316,14 +321,31 @@ class Scheduler:
             if self._get_busy_timeout_s():
                 continue
             claim = SchedulerClaimed(
-                term=self.state.term + 1, id=self._draw_id(), version=mcs.__version__
+                term=self.state.term + 1, id=self._draw_id(), version=settings.build
             )
+            earlier_schema = self.state.schema
             try:
                 await self._append((claim, *self._activation_events()))
             except AppendRejected:
                 # Another scheduler appended first, so remain a standby.
                 continue
+            self._report_schema(earlier_schema)
             return
+
+    def _report_schema(self, earlier_schema: int) -> None:
+        """Log whether earlier releases can read what this scheduler writes."""
+        if 0 < earlier_schema < self._schema:
+            _logger.warning(
+                "activated event schema %d instead of schema %d: once the log is trimmed to this "
+                "point, earlier releases cannot read it; to keep a rollback possible, give all "
+                "schedulers the same --hold-schema",
+                self._schema,
+                earlier_schema,
+            )
+        if self._settings.hold_schema and self._schema < SCHEMA:
+            _logger.info(
+                "%s; to end this, remove --hold-schema", describe_held_schema(self._schema)
+            )
 
     async def _wait_for_decisions(self) -> bool:
         """Fold the next decisions, or return False after `silence_s` without any busy signal."""
@@ -347,8 +369,8 @@ class Scheduler:
         state = self.state
         if (state.rules, state.schema, state.policy) == (RULES, schema, policy):
             return ()
-        event = PolicyActivated(rules=RULES, schema=schema, version=mcs.__version__, policy=policy)
-        return (event,)
+        build = self._settings.build
+        return (PolicyActivated(rules=RULES, schema=schema, version=build, policy=policy),)
 
     def _choose_policy(self) -> Policy:
         """Return the policy to activate. An upgrade alone never changes the order of the queue."""

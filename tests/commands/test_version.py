@@ -6,10 +6,12 @@ from pathlib import Path
 import pytest
 
 import mcs
+from mcs.adapters.process.source_commit import identify_build
 from mcs.events import SCHEMA
 from tests.log_builder import World
 from tests.stored_log import exported
 from tests.support import command_line
+from tests.support.older_schemas import build_world_with_schema
 
 run, default_address = command_line.run, command_line.default_address
 
@@ -20,7 +22,7 @@ def test_without_an_installation_only_the_client_version_is_printed(run):
     code, text, note = run("version")
 
     assert code == 0
-    assert text.startswith(f"Client:     {mcs.__version__} (schema {SCHEMA}, ")
+    assert text.startswith(f"Client:     {identify_build(mcs.__version__)} (schema {SCHEMA}, ")
     assert "NATS credentials" in note
     assert run("version", "--client", "--log", "/nonexistent") == (0, text, "")
 
@@ -59,9 +61,45 @@ def test_the_version_of_each_agent_comes_from_its_latest_join_event(run, tmp_pat
     assert agents == [("c1", "0.2.0"), ("c2", "0.1.0")]
 
 
-def test_versions_that_were_trimmed_from_the_log_are_unknown(run):
+def test_the_commit_is_printed_after_the_version_and_has_its_own_json_key(run, tmp_path):
+    world = World()
+    world.take_over("0.2.0+0123456789ab")
+    world.join("c1", version="0.2.0+ba9876543210.modified")
+    log = exported(world, tmp_path / "log")
+
+    text = run("version", "--log", log)[1]
+    data = json.loads(run("version", "-o", "json", "--log", log)[1])
+
+    assert "Scheduler:  0.2.0+0123456789ab (" in text
+    assert "0.2.0+ba9876543210.modified" in text
+    builds = (data["scheduler"], *data["agents"])
+    assert [(each["version"], each["commit"], each["modified"]) for each in builds] == [
+        ("0.2.0", "0123456789ab", False),
+        ("0.2.0", "ba9876543210", True),
+    ]
+
+
+def test_a_held_schema_is_shown_with_the_command_that_ends_the_hold(run, tmp_path):
+    log = exported(build_world_with_schema(20), tmp_path / "log")
+
+    _, text, note = run("version", "--log", log)
+
+    assert "(schema 20 held, rules 1)" in text
+    assert "You can roll back" in note
+    assert "--set scheduler.options.holdSchema=null" in note
+
+
+def test_an_older_scheduler_is_not_mistaken_for_a_held_schema(run):
+    _, text, note = run("version", "--log", EXPORTS.with_name("e8f8c85") / "clusters")
+
+    assert "Scheduler:  0.1.0 (schema 20, rules 1)" in text
+    assert note == ""
+
+
+def test_after_a_trim_the_snapshot_names_the_scheduler_but_not_the_agents(run):
     code, text, note = run("version", "--log", EXPORTS / "trimmed")
 
     assert code == 0
-    assert "Scheduler:  unknown (schema " in text
+    assert "Scheduler:  0.1.0 (schema " in text
+    assert text.splitlines()[-1].split()[1] == "unknown"
     assert "trimmed" in note

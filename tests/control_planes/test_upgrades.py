@@ -5,10 +5,8 @@ One test also covers what schema 1 left behind, which created separate delegates
 
 import asyncio
 import contextlib
-import io
-import subprocess
-import tarfile
-from pathlib import Path
+import json
+from functools import partial
 
 import pytest
 
@@ -21,6 +19,9 @@ from tests.control_planes.invariants import check_log, check_pods
 from tests.control_planes.pod_recorder import PodRecorder
 from tests.control_planes.pods import path, pod
 from tests.promises import RELEASES
+from tests.support.releases import RELEASE_BY_SCHEMA, extract_release
+from tools.aging.federation import AgedFederation
+from tools.aging.history import LogAge
 from tools.cluster.api import ApiError
 from tools.cluster.commands import BARE
 from tools.federation import Federation
@@ -28,7 +29,6 @@ from tools.polling import eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("git")]
 
-REPOSITORY = Path(__file__).parents[2]
 SCHEMA_1 = "5ecdc32"
 WITHOUT_QUERIES = "459e564"
 NAMESPACE = "upgraded"
@@ -36,30 +36,14 @@ INTERVAL_S = 0.2
 LASTING = ("home", "away")
 
 
-def git(*arguments):
-    command = ["git", "-C", str(REPOSITORY), *arguments]
-    return subprocess.run(command, capture_output=True, check=False)
-
-
 @pytest.fixture(scope="module")
 def previous(tmp_path_factory):
-    return extracted(RELEASES[-1], tmp_path_factory)
+    return extract_release(RELEASES[-1], tmp_path_factory)
 
 
 @pytest.fixture(scope="module")
 def schema_1(tmp_path_factory):
-    return extracted(SCHEMA_1, tmp_path_factory)
-
-
-def extracted(commit, tmp_path_factory):
-    """Return the environment in which `python -m mcs` runs this version."""
-    this = Path(__file__).relative_to(REPOSITORY)
-    if git("cat-file", "-e", f"{commit}:{this}").returncode:
-        pytest.fail(f"commit {commit} is not in this clone: run `git fetch --unshallow`")
-    folder = tmp_path_factory.mktemp("previous")
-    with tarfile.open(fileobj=io.BytesIO(git("archive", commit, "mcs").stdout)) as archive:
-        archive.extractall(folder, filter="data")
-    return {"PYTHONPATH": str(folder), "PYTHONSAFEPATH": "1"}
+    return extract_release(SCHEMA_1, tmp_path_factory)
 
 
 THIS = {"PYTHONPATH": "", "PYTHONSAFEPATH": ""}
@@ -82,10 +66,14 @@ async def change_agent(federation, cluster, version):
 
 
 @contextlib.asynccontextmanager
-async def run(version, *clusters):
-    """Run a federation whose processes have this version. Commands use the current version."""
+async def run(version, *clusters, age=None):
+    """Run a federation whose processes have this version. Commands use the current version.
+
+    With `age`, the log is old, and the clusters are far from NATS.
+    """
+    create = partial(AgedFederation, age=age) if age else Federation
     # The earlier releases do not work with the rules of the imitated platforms.
-    async with Federation(*clusters, options=BARE, environment=version) as federation:
+    async with create(*clusters, options=BARE, environment=version) as federation:
         federation.environment |= THIS
         for name, plane in federation.planes.items():
             await plane.add_nodes(1, cpu="4" if name == "c1" else "64")
@@ -138,7 +126,7 @@ async def test_agents_and_schedulers_work_with_peers_of_a_released_version(
     release, tmp_path_factory
 ):
     """New agents work with an old scheduler, and old ones with a new scheduler."""
-    async with run(extracted(release, tmp_path_factory), "c1", "c2") as federation:
+    async with run(extract_release(release, tmp_path_factory), "c1", "c2") as federation:
         recorder = PodRecorder(federation.planes)
         recorder.begin()
         async with lasting(federation, recorder), load(federation) as names:
@@ -184,8 +172,39 @@ async def test_pods_keep_running_while_a_process_is_rolled_back(previous):
         assert ": no gap up to" in await federation.mcs("verify", check=False)
 
 
+@pytest.mark.parametrize("schema", RELEASE_BY_SCHEMA)
+async def test_a_held_schema_keeps_the_way_back_open_after_a_trim(schema, tmp_path_factory):
+    """An old federation upgrades one agent first, and later returns to its release under load."""
+    release = extract_release(RELEASE_BY_SCHEMA[schema], tmp_path_factory)
+    held = THIS | {"MCS_HOLD_SCHEMA": str(schema)}
+    # The agents of the releases read the whole log at 64 messages for each round trip.
+    age = LogAge(heartbeat_s=60, pods_per_hour=10, schema=schema)
+    async with run(release, "c1", "c2", age=age) as federation:
+        recorder = PodRecorder(federation.planes)
+        recorder.begin()
+        async with lasting(federation, recorder), load(federation) as names:
+            await change_agent(federation, "c1", THIS)
+            await change(federation.scheduler, held)
+            await change_agent(federation, "c2", THIS)
+            await works(federation, names)
+            versions = json.loads(await federation.mcs("version", "-o", "json"))
+            for each in (versions["scheduler"], *versions["agents"]):
+                assert (each["schema"], each["commit"]) == (schema, versions["client"]["commit"])
+
+            await federation.mcs("erase", "--confirm")
+            await works(federation, names)
+            for cluster in federation.planes:
+                await change_agent(federation, cluster, release)
+            await change(federation.scheduler, release)
+            await works(federation, names)
+        recorder.end()
+        for version in (release, THIS):
+            federation.environment |= version
+            assert "recomputed" in await federation.mcs("verify")
+
+
 async def test_queries_work_after_an_upgrade_without_any_change_to_nats(tmp_path_factory):
-    async with run(extracted(WITHOUT_QUERIES, tmp_path_factory), "c1") as federation:
+    async with run(extract_release(WITHOUT_QUERIES, tmp_path_factory), "c1") as federation:
         plane = federation.planes["c1"]
         await plane.apply([pod("old", namespace=NAMESPACE)])
         await plane.api.wait_pod("old", "Running", namespace=NAMESPACE)

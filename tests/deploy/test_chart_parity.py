@@ -53,6 +53,7 @@ SAMPLES = [
     *(f"scheduler.{group}.{each}" for group in ("policy", "options") for each in POLICY),
     *("scheduler.policy.fairSharing=false", "scheduler.policy.weights.a/ml=3"),
     *(f"scheduler.options.{each}" for each in ("snapshotEvery=0", "keep=7d", "logLimit=9")),
+    "scheduler.options.holdSchema=20",
     *("relay.terminationGracePeriodSeconds=99", "relay.options.clusterDns={10.0.0.10}"),
     *("relay.options.peerConnections={100,a=5}", "relay.options.peerBandwidth={8}"),
     *("ui.options.listen=127.0.0.1:1", "queryServer.replicas=0", "agent.resources.limits=null"),

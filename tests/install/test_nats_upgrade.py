@@ -57,7 +57,7 @@ async def test_nats_restarts_after_the_old_relays_of_all_named_clusters_are_gone
     assert await finish(["c1", "c2"], schema=10) == (["drain c1", "drain c2", "restart c1"], [])
 
 
-@pytest.mark.parametrize("other", [{}, {"schema": 10, "relay": False}])
+@pytest.mark.parametrize("other", [{}, {"schema": 20}, {"schema": 10, "relay": False}])
 async def test_another_cluster_without_an_old_relay_does_not_delay_the_restart(finish, other):
     assert await finish(["c1"], **other) == (["drain c1", "restart c1"], [])
 

@@ -215,6 +215,9 @@ scheduler:
     # Size limit for the event log. Above 80% of the limit, the retention time is reduced. 0
     # disables the limit.
     # logLimit: 0
+    # Keep writing this event schema after an upgrade, so that you can roll back to the release that
+    # uses it. `mcs version` shows the active schema. 0 activates the newest schema.
+    # holdSchema: 0
 
 # The query server, which answers `kubectl mcs`. It is installed with the scheduler.
 queryServer:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 import msgspec
 
+import mcs
 from mcs.commands.cli_support.options import (
     combine_options,
     option_with_env_var,
@@ -87,6 +88,7 @@ def run_until_stopped(
 def to_agent_settings(options: dict[str, Any]) -> AgentSettings:
     """Convert a command's options to the settings of an agent."""
     from mcs.adapters.process.cluster_domain import detect_cluster_domain, detect_search_domains
+    from mcs.adapters.process.source_commit import identify_build
     from mcs.settings import AgentSettings
 
     derived = {
@@ -95,6 +97,7 @@ def to_agent_settings(options: dict[str, Any]) -> AgentSettings:
         "roles": list_roles(options),
         "lease": {"namespace": options["namespace"]},
         "labels": dict(each.split("=", 1) for each in options.get("labels", ())),
+        "build": identify_build(mcs.__version__),
     }
     return msgspec.convert({**options, **derived}, AgentSettings)
 

@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 
 from mcs.events.frames import SCHEMA
+from mcs.events.held_schemas import HOLD_VALUE
 from mcs.install.checks.check import (
     HealthCheckDefinition,
     HealthProblem,
@@ -16,9 +17,10 @@ from mcs.install.checks.check import (
     format_shell_command,
 )
 from mcs.install.checks.cluster_facts import Installer
-from mcs.install.checks.repair_commands import format_upgrade_command
+from mcs.install.checks.repair_commands import format_set_command, format_upgrade_command
 from mcs.projections.placement import REJECTED
 from mcs.projections.state import State
+from mcs.query.schema_status import SchemaStatus
 from mcs.query.status.model import SCHEDULER_INACTIVE_AFTER_S
 from mcs.query.status.stuck_pods import find_stuck_pods_and_agents
 
@@ -31,6 +33,7 @@ class EventLogHealthData(msgspec.Struct, frozen=True, kw_only=True):
         error: The reason why the log cannot be read, or an empty string.
         last_decision_age_s: The time since the last decision, or None if there is none yet.
         schema: The event schema version of this version of mcs.
+        schemas: The event schemas of the log and of its scheduler.
         context: The kubeconfig context of the cluster that runs the scheduler.
         installer: The tool that manages the scheduler's Deployment, if that Deployment was found.
     """
@@ -39,6 +42,7 @@ class EventLogHealthData(msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""
     last_decision_age_s: float | None = None
     schema: int = SCHEMA
+    schemas: SchemaStatus = SchemaStatus()
     context: str = format_context_placeholder("SCHEDULER")
     installer: Installer | None = None
 
@@ -62,7 +66,14 @@ def _check_scheduler(facts: EventLogHealthData) -> Iterator[HealthProblem]:
 
 
 def _check_version(facts: EventLogHealthData) -> Iterator[HealthProblem]:
-    if facts.state.schema < facts.schema:
+    if facts.schemas.is_held:
+        remedy = format_set_command(facts.context, facts.installer, f"{HOLD_VALUE}=null")
+        yield HealthProblem(
+            facts.schemas.describe_hold(),
+            f"{remedy}    # when you no longer need a rollback",
+            warning=True,
+        )
+    elif facts.state.schema < facts.schema:
         yield HealthProblem(
             f"the active scheduler supports event schema {facts.state.schema}, but this version of "
             f"mcs uses schema {facts.schema}: the additional data from newer agents is ignored",

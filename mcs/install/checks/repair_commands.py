@@ -42,6 +42,13 @@ def format_upgrade_command(context: str, installer: Installer | None) -> str:
     return command
 
 
+def format_set_command(context: str, installer: Installer | None, assignment: str) -> str:
+    """Return the command that sets a Helm value. `installer` is None if no Deployment was found."""
+    if installer and not installer.is_mcs_install:
+        return _format_chart_remedy(context, installer, assignment)
+    return format_shell_command("mcs", "install", context, "--set", assignment)
+
+
 def format_rename_command(facts: ClusterFacts) -> str:
     """Return the command that renames a cluster that could not join because its name is taken."""
     context = facts.kubectl_context

@@ -3,10 +3,12 @@
 import pytest
 from click.testing import CliRunner
 
+import mcs
 import mcs.app.agent
 import mcs.app.cert_controller
 import mcs.app.process
 import mcs.app.scheduler
+from mcs.adapters.process.source_commit import identify_build
 from mcs.app.process import ProcessSettings
 from mcs.app.webhook import WebhookSettings
 from mcs.commands.agent import agent
@@ -66,7 +68,11 @@ def test_command_line_options_are_passed_to_the_scheduler_settings(called):
     )
     _, settings, process = called
     assert settings == SchedulerSettings(
-        policy=policy, snapshot_every_s=15, keep_s=7200, log_limit_bytes=3 * 2**20
+        policy=policy,
+        snapshot_every_s=15,
+        keep_s=7200,
+        log_limit_bytes=3 * 2**20,
+        build=identify_build(mcs.__version__),
     )
     assert process == ProcessSettings(metrics_port=8080, log_format="json", log_level="debug")
 
@@ -89,6 +95,20 @@ def test_the_scheduler_inherits_fair_sharing_only_without_the_option(
     assert (called[1].inherits_fair_sharing, called[1].policy.fair_sharing) == expected
 
 
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        ("--hold-schema 19", "can hold only the schemas 10, 20, 21"),
+        ("--hold-schema 10 --fair-sharing --weight a=2", "--fair-sharing or --weight"),
+        ("--hold-schema 10 --restart-after 0", "does not support --restart-after"),
+    ],
+)
+def test_the_scheduler_command_rejects_an_impossible_hold(called, words, message):
+    with pytest.raises(BadSettings, match=message):
+        invoke(scheduler, words)
+    assert called == []
+
+
 def test_the_scheduler_command_rejects_an_empty_policy_in_the_rehearse_option(called):
     with pytest.raises(BadSettings, match="'' is not a valid policy"):
         invoke(scheduler, "--rehearse=")
@@ -109,6 +129,7 @@ def test_command_line_options_are_passed_to_the_agent_settings(called):
         lease=LeaseSettings(namespace="ns"),
         joined_networks=("c2", "c3"),
         heartbeat_s=2,
+        build=identify_build(mcs.__version__),
     )
     assert webhook == WebhookSettings(
         url="https://10.0.0.1:9443",

@@ -3,6 +3,7 @@
 from mcs.events.observations import DelegateRejected, Phase
 from mcs.install.checks.check import CheckSeverity, run_checks
 from mcs.install.checks.federation import FEDERATION_CHECKS, EventLogHealthData
+from mcs.query.schema_status import SchemaStatus
 from tests.log_builder import World, delegate, node, proxy
 
 
@@ -31,6 +32,14 @@ def test_a_scheduler_with_an_older_event_schema_is_reported():
 
     assert list(found) == ["scheduler-version"]
     assert found["scheduler-version"].remedy.startswith("mcs install CONTEXT-OF-SCHEDULER --image")
+
+
+def test_a_held_schema_is_a_warning_that_does_not_ask_for_an_upgrade():
+    found = problems(placed(), schema=99, schemas=SchemaStatus(active=20, supported=21))
+
+    assert found["scheduler-version"].warning
+    assert "holds event schema 20" in found["scheduler-version"].text
+    assert "--set scheduler.options.holdSchema=null" in found["scheduler-version"].remedy
 
 
 def test_a_rejected_pod_is_reported_with_the_api_servers_message():

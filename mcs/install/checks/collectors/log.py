@@ -5,6 +5,7 @@ from __future__ import annotations
 from mcs.errors import LogLost
 from mcs.install.checks.federation import EventLogHealthData
 from mcs.query.history import History
+from mcs.query.schema_status import read_schema_status
 
 
 async def collect_event_log_health_data(history: History, now_s: float) -> EventLogHealthData:
@@ -23,4 +24,5 @@ async def collect_event_log_health_data(history: History, now_s: float) -> Event
     except LogLost as error:
         return EventLogHealthData(error=str(error))
     last_decision_age_s = now_s - present.decided_ns / 1e9 if present.decided_ns else None
-    return EventLogHealthData(state=state, last_decision_age_s=last_decision_age_s)
+    schemas = await read_schema_status(history.reader.log, state)
+    return EventLogHealthData(state=state, last_decision_age_s=last_decision_age_s, schemas=schemas)
