@@ -154,8 +154,12 @@ class JetStreamReader:
         consumer = self._consumer
         if not self._subject:
             return min(limit, len(self._buffer))
+        # A check for trimmed messages costs a round trip, and covers the whole buffer. A caller
+        # that takes a few messages at a time must not pay for a check in each call.
         if consumer is not None and consumer.behind and not consumer.broken:
-            await self._check_trim(consumer)
+            has_verified = bool(self._buffer) and self._buffer[0].sequence <= consumer.verified
+            if not has_verified:
+                await self._check_trim(consumer)
         verified = self._verified if self._consumer is None else self._consumer.verified
         return sum(message.sequence <= verified for message in islice(self._buffer, limit))
 
