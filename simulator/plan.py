@@ -568,6 +568,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         faults: The faults to inject.
         adapter: Whether the processes use the real NATS adapter instead of the in-memory log.
         trims: Whether the schedulers compact and trim the log every few seconds.
+        summarizes: Whether the log is long and is summarized often, so that each agent starts
+            from a recent compaction.
         failover: Whether a target fails just as pods are placed there.
         hidden_rules: Whether the clusters have rules that mcs does not know. All pods are then
             probes.
@@ -589,6 +591,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     faults: tuple[Fault, ...]
     adapter: bool = False
     trims: bool = False
+    summarizes: bool = False
     failover: bool = False
     hidden_rules: bool = False
     score: str = "most-replicas"

@@ -53,6 +53,8 @@ FIRST_LENDING_SEED: Final = 90_000_000
 
 FAIR_SHARING_OFFSET: Final = 100_000_000
 """Adding this number to a seed turns on fair sharing in the plan of that seed."""
+SUMMARIES_OFFSET: Final = 200_000_000
+"""Adding this number to a seed makes the agents of that seed's plan start from summaries."""
 
 # Every 40th seed loses acknowledged messages, and every 25th seed has no faults at all.
 _DATA_LOSS_PERIOD: Final = 40
@@ -77,6 +79,8 @@ def generate_plan(seed: int) -> Plan:
     fails just as pods are placed there, and from `FIRST_VOLUMES_SEED` on, pods mount claims.
     From `FIRST_FAIR_SHARING_SEED` on, teams compete for a full fleet.
     """
+    if seed >= SUMMARIES_OFFSET:
+        return generate_plan(seed % SUMMARIES_OFFSET).replace(seed=seed, summarizes=True)
     if seed >= FAIR_SHARING_OFFSET:
         return add_fair_sharing(
             _generate_original_plan(seed % FAIR_SHARING_OFFSET).replace(seed=seed)

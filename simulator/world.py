@@ -14,15 +14,18 @@ from functools import partial
 from random import Random
 from typing import NamedTuple
 
+import msgspec
+
 from mcs.agent.agent import Agent
 from mcs.agent.controllers import CONTROLLERS
 from mcs.events import codec, subjects
 from mcs.events.decisions import Policy
 from mcs.events.features import get_features
 from mcs.events.frames import SCHEMA, ObservationFrame
-from mcs.events.observations import OperatorAction, OperatorCommanded
+from mcs.events.observations import OperatorAction, OperatorCommanded, Ticked
 from mcs.kubernetes.kinds import PODS, SECRETS
-from mcs.names import OPERATOR, Keys
+from mcs.log.agent_start import SHORT_LOG_MESSAGES
+from mcs.names import CLOCK, OPERATOR, Keys
 from mcs.ports import Stream
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import AgentSettings, SchedulerSettings
@@ -170,6 +173,11 @@ class World:
         """
         for cluster in self.clusters.values():
             await cluster.set_up(self.plan.extra_namespaces)
+        if self.plan.summarizes:
+            # Agents read a short log from its beginning.
+            tick = ObservationFrame(cluster=CLOCK, channel="", events=(Ticked(),))
+            for _ in range(SHORT_LOG_MESSAGES):
+                self.broker.store([(subjects.TICKS, codec.encode(tick))])
         async with asyncio.TaskGroup() as tasks:
             for cluster in self.clusters.values():
                 tasks.create_task(cluster.run())
@@ -377,11 +385,13 @@ class World:
             backoff_max_s=timings.backoff_max_s,
             compact_every_s=10 if self.plan.trims else 0,
         )
+        if self.plan.summarizes:
+            policy = msgspec.structs.replace(policy, compact_every_s=10, summary_messages=5)
         settings = SchedulerSettings(
             policy=policy,
             resync_ask_s=5.0,
             snapshot_every_s=timings.snapshot_every_s,
-            keep_s=10.0,
+            keep_s=10.0 if self.plan.trims else SchedulerSettings().keep_s,
             trim_every_s=2.0,
         )
         snapshots = FaultySnapshots(

@@ -38,9 +38,10 @@ from mcs.agent.sealed.exchanges import AgentExchanges
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.errors import ClusterError, LeadershipLost, LogLost, McsError, Unavailable, flatten_errors
 from mcs.events.observations import ClusterJoined
+from mcs.log.agent_start import AgentStart, find_agent_start
 from mcs.log.checked_log import IntegrityCheckedLog
 from mcs.names import Keys
-from mcs.ports import Clock, Cluster, EventLog, MessageBus, NodeServers, Sealing
+from mcs.ports import Clock, Cluster, EventLog, MessageBus, NodeServers, Sealing, Stream
 from mcs.runtime.control.resyncs import serve_resync_requests
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.runtime.retry import retry
@@ -205,7 +206,13 @@ class Agent:
             )
             # Verify that this is the expected event log before joining, so that the agent appends
             # nothing to a replaced or damaged log.
-            await checked_log.check_integrity()
+            infos = await checked_log.check_integrity()
+            # Choose the start before joining, so that the agent reads every decision that the
+            # scheduler makes about this epoch.
+            predecessor = checked_log.known[Stream.DECISIONS]
+            log_start = await self._await_unless_stopped(
+                find_agent_start(checked_log, infos, predecessor=predecessor)
+            )
             epoch = await self._await_unless_stopped(self._join(checked_log))
             publisher = ObservationPublisher(
                 checked_log.append,
@@ -216,31 +223,7 @@ class Agent:
                 backlog_bytes=self.settings.backlog_bytes,
             )
             publishing = term.create_task(publisher.run())
-            self.context = AgentContext(
-                publisher,
-                self.settings,
-                cluster=self._cluster,
-                log=checked_log,
-                requests=self._requests,
-                sealed=SealedRequests(
-                    self.settings.cluster,
-                    log=checked_log,
-                    requests=self._requests,
-                    sealing=self._sealing,
-                    draw_id=self._draw_id,
-                ),
-                streams=AgentExchanges(
-                    self.settings.cluster,
-                    log=checked_log,
-                    bus=self._streams,
-                    sealing=self._sealing,
-                    clock=self._clock,
-                    draw_id=self._draw_id,
-                ),
-                servers=self._servers,
-                clock=self._clock,
-                lease=self._lease,
-            )
+            self.context = self._create_context(publisher, checked_log, log_start)
             serving = term.create_task(self._serve(self.context, epoch, checked_log))
             await self._stopping.wait()
             # Stop the controllers first, so that `ClusterLeft` is the last event of the epoch.
@@ -254,6 +237,39 @@ class Agent:
                     await checked_log.check_integrity()
             publishing.cancel()
             renewing.cancel()
+
+    def _create_context(
+        self,
+        publisher: ObservationPublisher,
+        checked_log: IntegrityCheckedLog,
+        log_start: AgentStart,
+    ) -> AgentContext:
+        return AgentContext(
+            publisher,
+            self.settings,
+            cluster=self._cluster,
+            log=checked_log,
+            requests=self._requests,
+            sealed=SealedRequests(
+                self.settings.cluster,
+                log=checked_log,
+                requests=self._requests,
+                sealing=self._sealing,
+                draw_id=self._draw_id,
+            ),
+            streams=AgentExchanges(
+                self.settings.cluster,
+                log=checked_log,
+                bus=self._streams,
+                sealing=self._sealing,
+                clock=self._clock,
+                draw_id=self._draw_id,
+            ),
+            servers=self._servers,
+            clock=self._clock,
+            lease=self._lease,
+            log_start=log_start,
+        )
 
     async def _join(self, checked_log: IntegrityCheckedLog) -> Epoch:
         event = ClusterJoined(

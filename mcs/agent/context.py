@@ -15,6 +15,7 @@ from mcs.agent.observer.storage import StorageReporter
 from mcs.agent.off_switch import OffSwitch
 from mcs.agent.sealed.exchanges import AgentExchanges
 from mcs.agent.sealed.requests import SealedRequests
+from mcs.log.agent_start import AgentStart
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.names import Keys, parse_cluster_name
@@ -41,6 +42,7 @@ class AgentContext:
         name: The name of this cluster.
         cluster: The API server. Once this process has lost the Lease, a write is not sent and
             raises `LeadershipLost`, which ends the epoch. Its informers share their watches.
+        log_start: The positions from which every reader of the log starts.
         sealed: Encrypted requests to and from other agents.
         streams: Encrypted HTTP exchanges with other agents, such as `kubectl logs`.
         servers: Opens ports for virtual nodes and the gateway. None if API servers cannot reach
@@ -62,6 +64,7 @@ class AgentContext:
         servers: NodeServers | None,
         clock: Clock,
         lease: LeaderElector,
+        log_start: AgentStart,
     ) -> None:
         self.name = settings.cluster
         self.keys = Keys(settings.domain)
@@ -69,6 +72,7 @@ class AgentContext:
         self.cluster = WatchSharingClient(LeaderOnlyWriteClient(cluster, lease.is_leader))
         self.is_leader = lease.is_leader
         self.log = log
+        self.log_start = log_start
         self.requests = requests
         self.sealed = sealed
         self.streams = streams
@@ -87,9 +91,11 @@ class AgentContext:
             home=parse_cluster_name(self.name),
             virtual_nodes=self.nodes.virtual.keys(),
         )
-        self.cluster_status = ClusterStatus(log)
+        self.cluster_status = ClusterStatus(log, log_start)
         is_target = TARGET in settings.roles
-        self.placements = PlacementLedger.for_target(log, self.name) if is_target else None
+        self.placements = (
+            PlacementLedger.for_target(log, self.name, log_start) if is_target else None
+        )
         self.objects = ReferencedObjectInformer(self.cluster, clock, self.keys)
         self.storage = StorageInformer(self.name, self.cluster, clock, self.keys)
         self.observer = self._create_observer()

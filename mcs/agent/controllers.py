@@ -107,7 +107,7 @@ async def run_virtual_node_controllers(context: AgentContext) -> None:
     the capacity of the targets. If API servers can reach this agent, they also serve the kubelet
     API for commands such as `kubectl logs`.
     """
-    targets, endpoint_of = TargetHeartbeats(context.log), None
+    targets, endpoint_of = TargetHeartbeats(context.log, context.log_start), None
     async with EndlessTaskGroup() as tasks:
         if context.servers is not None:
             authorization = KubeletAuthorizer(context.cluster, context.clock)

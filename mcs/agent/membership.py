@@ -12,16 +12,16 @@ from __future__ import annotations
 import functools
 import logging
 import sys
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from typing import Final, NamedTuple
 
 from mcs.agent.observer.publisher import BACKOFF_S, MAX_BACKOFF_S, ObservationPublisher
-from mcs.errors import BadFrame, BadSettings, LeadershipLost, Unavailable, Uncertain
+from mcs.errors import BadSettings, LeadershipLost, Unavailable, Uncertain
 from mcs.events import codec, subjects
-from mcs.events.decisions import ClusterRemoved
-from mcs.events.frames import DecisionFrame, ObservationFrame, digest
+from mcs.events.frames import ObservationFrame, digest
 from mcs.events.observations import ClusterJoined, ClusterLeft
 from mcs.kubernetes.kinds import NAMESPACES
+from mcs.log.agent_start import find_agent_start
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.consumer import StreamConsumer
 from mcs.log.joins import find_joined_cluster
@@ -179,21 +179,7 @@ async def _find_first_sequence(log: EventLog, subject: str, after: int, data: by
 
 async def _was_removed(log: EventLog, cluster: str, since: int) -> bool:
     """Return whether the scheduler removed the cluster after it had read observation `since`."""
-    info, subject = await log.info(Stream.DECISIONS), subjects.GLOBAL_DECISIONS
-    before = max(info.first - 1, 0)
-    decisions = read_message_range(
-        log, Stream.DECISIONS, after=before, upto=info.last, subject=subject
-    )
-    async with aclosing(decisions):
-        async for stored in decisions:
-            with suppress(BadFrame):
-                frame, _ = codec.decode_decision(stored.subject, stored.data)
-                if frame.based_on >= since and _has_removal(frame, cluster):
-                    return True
-    return False
-
-
-def _has_removal(frame: DecisionFrame, cluster: str) -> bool:
-    return any(
-        isinstance(event, ClusterRemoved) and event.cluster == cluster for event in frame.events
-    )
+    status = ClusterStatus(log, await find_agent_start(log))
+    await status.run(follow=False)
+    removal = status.removed.get(cluster)
+    return removal is not None and removal.based_on >= since

@@ -9,7 +9,7 @@ The steps are:
 5. End the node reservations of pods that no longer wait (`reservations`).
 6. Place or defer waiting pods in queue order, and reserve nodes for the oldest (`placement`).
 7. Move pods that cannot start in their target (`relocation`).
-8. Compact the log (`compaction`).
+8. Compact and summarize the log (`compaction`, `summaries`).
 
 The same state always gives the same decisions. Once those decisions are applied, another cycle has
 nothing more to decide. Decisions that exceed the cycle's budget are left to the next cycle.
@@ -56,8 +56,14 @@ def decide(state: State, *, defers: bool = True) -> CycleResult:
     budget = CycleBudget(state.policy, limits_decisions=state.features.size_limits)
     finished = decide_upkeep(state, budget)
     finished = finished and create_placement_cycle(state, budget, defers=defers).run()
+    changes = budget.accepted_decisions
     finished = finished and advance_compaction(state, budget)
-    return CycleResult(budget.accepted_decisions, finished)
+    if not state.features.start_summaries:
+        return CycleResult(budget.accepted_decisions, finished)
+    # A restatement describes the state before this cycle. If it came last, it would undo the
+    # cycle's changes for the agents that read it.
+    restatements = budget.accepted_decisions[len(changes) :]
+    return CycleResult(restatements + changes, finished)
 
 
 def decide_upkeep(state: State, budget: CycleBudget) -> bool:

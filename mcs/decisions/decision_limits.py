@@ -19,6 +19,7 @@ from mcs.events.decisions import (
     PlacementRestated,
     PlacementWithdrawn,
     PodPlaced,
+    SchedulerHeartbeat,
     Verdict,
 )
 from mcs.events.frames import FRAME_BYTES
@@ -51,6 +52,11 @@ def shorten_decision(event: Decision) -> Decision | None:
     event = shorten_fields(event, _SHORTENED_FIELDS.get(type(event), ()))
     if isinstance(event, CompactionStarted):
         event = msgspec.structs.replace(event, clusters=_shorten_each(event.clusters))
+    if isinstance(event, SchedulerHeartbeat) and event.summary is not None:
+        clusters = _shorten_each(event.summary.clusters)
+        event = SchedulerHeartbeat(
+            summary=msgspec.structs.replace(event.summary, clusters=clusters)
+        )
     # A placement gets a lower limit, because later decisions such as `PlacementRestated` repeat its
     # fields and add more. Those decisions must fit into a message too.
     limit = LARGE_DECISION_BYTES if isinstance(event, PodPlaced) else _MAX_DECISION_BYTES

@@ -8,6 +8,10 @@ from typing import Final
 from mcs.events.event import Count, Event, EventPart
 from mcs.events.groups import GangFailure, GangStart, GroupRecovery
 from mcs.events.observations import DelegateObserved, End
+from mcs.events.summaries import FederationSummary
+
+# Earlier releases defined this name here, so it must stay importable.
+from mcs.events.summaries import KnownCluster as KnownCluster  # noqa: PLC0414
 
 
 class Exclusion(StrEnum):
@@ -197,6 +201,8 @@ class Policy(EventPart, frozen=True, kw_only=True):
         cycle_bytes: The size limit for the decisions of one cycle.
         cycle_frames: The most frames that one cycle may write.
         compact_every_s: The interval of compactions by the NATS server's clock, or 0 for never.
+        summary_messages: The least number of messages between two summaries of the federation.
+            Twice as many events about pods must lie between two extra compactions.
         reserve_after_s: The age, by the NATS server's clock, at which a waiting pod may reserve
             nodes, or 0 for never.
         restart_after_s: The time after which a pod group that runs only in part restarts in a
@@ -217,6 +223,7 @@ class Policy(EventPart, frozen=True, kw_only=True):
     cycle_bytes: Count = 4 * 1024 * 1024
     cycle_frames: Count = 256
     compact_every_s: Count = 86_400
+    summary_messages: Count = 400
     reserve_after_s: Count = 0
     # This exceeds `lost_after_s`, so that a dead cluster counts as lost before its groups restart.
     restart_after_s: Count = 45
@@ -242,8 +249,11 @@ class SchedulerClaimed(Event, tag="scheduler.claimed", frozen=True, kw_only=True
 class SchedulerHeartbeat(Event, tag="scheduler.heartbeat", frozen=True, kw_only=True):
     """A sign of life from the active scheduler, written when it has nothing to decide.
 
-    It records that the scheduler has read the observations up to the frame's `based_on`.
+    It records that the scheduler has read the observations up to the frame's `based_on`. A
+    heartbeat with a `summary` can share its cycle with other decisions.
     """
+
+    summary: FederationSummary | None = None
 
 
 class PolicyActivated(Event, tag="policy.activated", frozen=True, kw_only=True):
@@ -341,12 +351,14 @@ class PodDeferred(ProxyDecision, tag="pod.deferred", frozen=True, kw_only=True):
         equivalence_class: If set, the reasons also apply to all other waiting pods whose last
             deferral had the same value.
         recovery: The progress of the pod's group, if that group runs only in part.
+        is_restated: Whether a compaction only repeats the pod's last deferral.
     """
 
     reasons: dict[str, Verdict] = {}
     group: GroupVerdict | None = None
     equivalence_class: str = ""
     recovery: GroupRecovery | None = None
+    is_restated: bool = False
 
 
 class GroupChanged(ProxyDecision, tag="group.changed", frozen=True, kw_only=True):
@@ -525,19 +537,6 @@ class ClusterRemoved(Event, tag="cluster.removed", frozen=True, kw_only=True):
     cluster: str
 
 
-class KnownCluster(EventPart, frozen=True, kw_only=True):
-    """A cluster's identity from its last join, and whether the cluster is lost or removed."""
-
-    name: str
-    uid: str
-    key: str = ""
-    epoch: Count = 0
-    roles: tuple[str, ...] = ()
-    kubernetes: str = ""
-    lost: bool = False
-    removed: bool = False
-
-
 class CompactionStarted(Event, tag="compaction.started", frozen=True, kw_only=True):
     """The event that starts a compaction. The log can later be trimmed up to this event.
 
@@ -550,6 +549,8 @@ class CompactionStarted(Event, tag="compaction.started", frozen=True, kw_only=Tr
             are retained for a while.
         grow_after_s: The policy's setting of that name, which agents need too.
         fair_sharing: The value of `Policy.fair_sharing`, which agents need too.
+        is_extra: Whether the compaction only shortens the start of agents. It then has no base
+            snapshot, so the log is never trimmed up to it.
     """
 
     clusters: tuple[KnownCluster, ...] = ()
@@ -557,13 +558,15 @@ class CompactionStarted(Event, tag="compaction.started", frozen=True, kw_only=Tr
     erased_by: str = ""
     grow_after_s: Count = 0
     fair_sharing: bool = False
+    is_extra: bool = False
 
 
 class PlacementRestated(PlacementDecision, tag="placement.restated", frozen=True, kw_only=True):
     """A summary of all earlier events about a placement, written during a compaction.
 
     The fields mirror those of `mcs.projections.placement.Placement`. `decided` is the sequence of
-    the original decision, and `node` is the virtual node of its withdrawal, if any.
+    the original decision, and `node` is the virtual node of its withdrawal, if any. `booked_node`
+    is the `node` of the original decision.
     """
 
     decided: Count
@@ -588,6 +591,8 @@ class PlacementRestated(PlacementDecision, tag="placement.restated", frozen=True
     is_revoked: bool = False
     claims: tuple[str, ...] = ()
     claim_uids: tuple[str, ...] = ()
+    booked_node: str = ""
+    requests: dict[str, Count] = {}
 
 
 class CompactionCompleted(Event, tag="compaction.completed", frozen=True, kw_only=True):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Annotated, Final, NamedTuple, get_type_hints
 
-SCHEMAS_WITH_NEW_STATE: Final = (4, 5, 7, 8, 9, 12, 13, 14, 15, 16, 17)
+SCHEMAS_WITH_NEW_STATE: Final = (4, 5, 7, 8, 9, 12, 13, 14, 15, 16, 17, 21)
 """The schema versions whose events produce a state that an older scheduler cannot compute."""
 
 

@@ -10,28 +10,22 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from contextlib import aclosing, suppress
-from typing import Final
 
-from mcs.errors import BadFrame
-from mcs.events import codec, subjects
+from mcs.events import subjects
 from mcs.events.decisions import (
     ClusterLost,
     ClusterRecovered,
     ClusterRemoved,
-    CompactionStarted,
-    KnownCluster,
     PolicyActivated,
 )
 from mcs.events.event import EventPart, LogPosition
 from mcs.events.features import get_features
 from mcs.events.frames import SCHEMA, DecisionFrame
+from mcs.events.summaries import FederationSummary
+from mcs.log.agent_start import WHOLE_LOG, AgentStart, get_summary
 from mcs.log.consumer import StreamConsumer
-from mcs.log.ranges import read_message_range
 from mcs.ports import EventLog, StoredMessage, Stream
 
-# A cycle is appended as one atomic batch, which holds at most this many frames.
-_MAX_CYCLE_FRAMES: Final = 1000
 _logger = logging.getLogger(__name__)
 
 ClusterStatusListener = Callable[[str], None]
@@ -60,19 +54,19 @@ class ClusterStatus:
         schema: The newest schema that agents may write, or 0 if no scheduler has been active.
         grow_after_s: The time that a pod must wait before a cluster may scale up for it.
         fair_sharing: Whether the active scheduler orders its queue by the shares of the teams.
-        known: The clusters that the last compaction of the log recorded.
     """
 
-    def __init__(self, log: EventLog) -> None:
+    def __init__(self, log: EventLog, start: AgentStart = WHOLE_LOG) -> None:
         self.lost: set[str] = set()
         self.removed: dict[str, ClusterRemoval] = {}
         self.schema = 0
         self.grow_after_s = 0
         self.fair_sharing = False
         self._order_listeners: list[Callable[[], None]] = []
-        self.known: dict[str, KnownCluster] = {}
         self._set_schema: Callable[[int], None] | None = None
-        self._consumer = StreamConsumer(log, Stream.DECISIONS, subjects.GLOBAL_DECISIONS)
+        self._consumer = StreamConsumer(
+            log, Stream.DECISIONS, subjects.GLOBAL_DECISIONS, after=start.federation.decisions
+        )
         self._listeners: list[ClusterStatusListener] = []
 
     @property
@@ -115,13 +109,13 @@ class ClusterStatus:
         self._set_schema = set_schema
         self._apply_schema()
 
-    async def run(self) -> None:
-        """Read and fold the federation-wide decisions until cancelled.
+    async def run(self, *, follow: bool = True) -> None:
+        """Fold the federation-wide decisions until cancelled, or without `follow` until caught up.
 
         Raises:
             LogLost: The log lost or changed decisions.
         """
-        await self._consumer.run(self._fold)
+        await self._consumer.run(self._fold, follow=follow)
 
     def _set_order(self, *, fair_sharing: bool) -> None:
         if fair_sharing != self.fair_sharing:
@@ -146,22 +140,23 @@ class ClusterStatus:
         if self._set_schema is not None:
             self._set_schema(min(self.schema, SCHEMA))
 
-    def _fold_compaction(self, sequence: int, based_on: int, event: CompactionStarted) -> None:
-        """Take the cluster statuses and the schema version from the start event of a compaction.
+    def _fold_summary(self, sequence: int, based_on: int, summary: FederationSummary) -> None:
+        """Take the cluster statuses and the schema version from a summary of earlier decisions.
 
-        The event summarizes earlier decisions, which may have been trimmed. If those decisions were
-        read, the summary does not change any cluster's status.
+        If those decisions were read, the summary changes nothing.
         """
-        self.schema = event.schema
-        self.grow_after_s = event.grow_after_s
-        self._set_order(fair_sharing=event.fair_sharing)
-        self.known = {cluster.name: cluster for cluster in event.clusters}
-        self.lost = {name for name, cluster in self.known.items() if cluster.lost}
-        for name, cluster in self.known.items():
-            if cluster.removed and name not in self.removed:
-                self.removed[name] = ClusterRemoval(sequence=sequence, based_on=based_on)
+        self.schema = summary.schema
+        self.grow_after_s = summary.grow_after_s
+        self._set_order(fair_sharing=summary.fair_sharing)
+        self.lost = {cluster.name for cluster in summary.clusters if cluster.lost}
+        for cluster in summary.clusters:
+            if cluster.removed and cluster.name not in self.removed:
+                self.removed[cluster.name] = ClusterRemoval(sequence=sequence, based_on=based_on)
 
     def _fold(self, stored: StoredMessage, frame: DecisionFrame) -> None:
+        # A summary describes the state before its cycle, even if it follows other decisions.
+        for summary in filter(None, map(get_summary, frame.events)):
+            self._fold_summary(stored.sequence, frame.based_on, summary)
         for event in frame.events:
             match event:
                 case ClusterLost():
@@ -180,36 +175,9 @@ class ClusterStatus:
                     if self.caught_up.is_set():
                         self._apply_schema()
                     continue
-                case CompactionStarted():
-                    self._fold_compaction(stored.sequence, frame.based_on, event)
-                    continue
                 case _:
                     # Other decisions, such as a scheduler's takeover or heartbeat, do not change
                     # the status of any cluster.
                     continue
             for listener in self._listeners:
                 listener(event.cluster)
-
-
-async def find_first_compaction(log: EventLog) -> CompactionStarted | None:
-    """Return the compaction at the start of a trimmed log, or None if the log is untrimmed.
-
-    Raises:
-        LogLost: The log lost messages.
-        Unavailable: The log did not respond.
-    """
-    info, subject = await log.info(Stream.DECISIONS), subjects.GLOBAL_DECISIONS
-    if info.first <= 1:
-        return None
-    upto = min(info.last, info.first + _MAX_CYCLE_FRAMES)
-    decisions = read_message_range(
-        log, Stream.DECISIONS, after=info.first - 1, upto=upto, subject=subject
-    )
-    async with aclosing(decisions):
-        async for stored in decisions:
-            with suppress(BadFrame):
-                frame, _ = codec.decode_decision(stored.subject, stored.data)
-                for event in frame.events:
-                    if isinstance(event, CompactionStarted):
-                        return event
-    return None

@@ -116,8 +116,10 @@ class StreamConsumer(Generic[F]):
         while self.position < sequence:
             await self._moved.wait()
 
-    async def run(self, handler: Callable[[StoredMessage, F], None]) -> None:
-        """Call `handler` with each frame until cancelled.
+    async def run(
+        self, handler: Callable[[StoredMessage, F], None], *, follow: bool = True
+    ) -> None:
+        """Call `handler` with each frame until cancelled, or without `follow` until caught up.
 
         The handler is synchronous, and `position` advances after it returns.
 
@@ -144,7 +146,7 @@ class StreamConsumer(Generic[F]):
                 raise
             self._handle_decisions(self._chains.flush_buffered_frames(), handler)
             self.caught_up.set()
-            while True:
+            while follow:
                 self._handle(await reader.next(limit=READ_LIMIT), handler)
                 await asyncio.sleep(0)
         finally:

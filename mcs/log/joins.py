@@ -8,7 +8,7 @@ from mcs.errors import BadFrame
 from mcs.events import codec, subjects
 from mcs.events.decisions import KnownCluster
 from mcs.events.observations import ClusterJoined
-from mcs.log.cluster_status import find_first_compaction
+from mcs.log.compactions import find_first_compaction
 from mcs.ports import EventLog, Stream
 
 

@@ -13,15 +13,17 @@ from __future__ import annotations
 
 import logging
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Final
 
 from mcs.errors import Unavailable
 from mcs.events import Decision, Observation, subjects
-from mcs.events.decisions import PlacementDecision, ProxyReleased
+from mcs.events.decisions import PlacementDecision, PlacementWithdrawn, ProxyReleased
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame
+from mcs.log.agent_start import WHOLE_LOG, AgentStart
 from mcs.log.consumer import StreamConsumer
+from mcs.log.reader import StreamPositions
 from mcs.ports import EventLog, StoredMessage, Stream
 from mcs.projections.ledger import DelegateEvent, Ledger
 from mcs.projections.placement import Placement
@@ -47,6 +49,7 @@ class PlacementLedger:
         decided: The subject filter for the cluster's decisions.
         observed: The subject filter for the observations of its delegates.
         own: Whether all of these observations come from this cluster, and so need no validation.
+        after: The position after which to read.
 
     Attributes:
         ledger: The folded placements.
@@ -54,12 +57,18 @@ class PlacementLedger:
         waiting: The reason why the executor has not carried out a placement yet, by placement id.
     """
 
-    def __init__(self, log: EventLog, decided: str, observed: str, *, own: bool) -> None:
+    def __init__(
+        self, log: EventLog, decided: str, observed: str, *, own: bool, after: StreamPositions
+    ) -> None:
         self.ledger = Ledger()
         self.sources: set[str] = set()
         self.waiting: dict[str, str] = {}
-        self.decisions = StreamConsumer(log, Stream.DECISIONS, decided)
-        self.observations = StreamConsumer(log, Stream.OBSERVATIONS, observed)
+        self.decisions = StreamConsumer(log, Stream.DECISIONS, decided, after=after.decisions)
+        self.observations = StreamConsumer(
+            log, Stream.OBSERVATIONS, observed, after=after.observations
+        )
+        self._log = log
+        self._has_skipped_decisions = after.decisions > 0
         self._own = own
         # Observations of delegates that were read before the decision that placed them, by
         # placement id.
@@ -69,16 +78,20 @@ class PlacementLedger:
         self._listeners: list[LedgerListener] = []
 
     @classmethod
-    def for_target(cls, log: EventLog, cluster: str) -> PlacementLedger:
+    def for_target(
+        cls, log: EventLog, cluster: str, start: AgentStart = WHOLE_LOG
+    ) -> PlacementLedger:
         """Create a ledger of the placements whose target is `cluster`."""
         observed = subjects.observation(cluster, subjects.delegate_channel("*"))
-        return cls(log, subjects.decision(cluster, "*"), observed, own=True)
+        return cls(log, subjects.decision(cluster, "*"), observed, own=True, after=start.pods)
 
     @classmethod
-    def for_source(cls, log: EventLog, cluster: str) -> PlacementLedger:
+    def for_source(
+        cls, log: EventLog, cluster: str, start: AgentStart = WHOLE_LOG
+    ) -> PlacementLedger:
         """Create a ledger of the placements whose source is `cluster`."""
         observed = subjects.observation("*", subjects.delegate_channel(cluster))
-        return cls(log, subjects.decision("*", cluster), observed, own=False)
+        return cls(log, subjects.decision("*", cluster), observed, own=False, after=start.pods)
 
     @property
     def last_decision_position(self) -> LogPosition:
@@ -119,6 +132,32 @@ class PlacementLedger:
                 # only cluster whose reports about that placement are accepted.
                 await self.decisions.caught_up.wait()
             tasks.create_task(self.observations.run(self._observe))
+
+    async def read_earlier_ends(self, ids: Collection[str]) -> None:
+        """Fold the withdrawals and releases of some placements from the part that `run` skipped.
+
+        A compaction omits the placements whose proxy is gone. A delegate can outlive its proxy, for
+        example while its cluster is unreachable, and only those decisions allow its deletion.
+
+        Raises:
+            LogLost: The log lost or changed decisions.
+            Unavailable: The log did not respond, or was trimmed while being read.
+        """
+        ends: list[tuple[StoredMessage, PlacementWithdrawn | ProxyReleased]] = []
+
+        def collect(stored: StoredMessage, frame: DecisionFrame) -> None:
+            ends.extend(
+                (stored, event)
+                for event in frame.events
+                if isinstance(event, PlacementWithdrawn | ProxyReleased) and event.placement in ids
+            )
+
+        if not ids or not self._has_skipped_decisions:
+            return
+        consumer = StreamConsumer(self._log, Stream.DECISIONS, self.decisions.subject)
+        await consumer.run(collect, follow=False)
+        for stored, event in ends:
+            self._notify(stored, event, self.ledger.apply(event, sequence=stored.sequence))
 
     def _decide(self, stored: StoredMessage, frame: DecisionFrame) -> None:
         for event in frame.events:

@@ -108,7 +108,11 @@ class DecisionHashChainVerifier:
             )
         self._drop(chain.rival)
         chain.foreign, chain.readable = position, True
-        chain.rival = message if chain.held is not None and previous == chain.before else None
+        # Predecessors before `floor` cannot be verified, so any two of them may be the same frame.
+        is_sibling = (
+            previous == chain.before or max(previous.sequence, chain.before.sequence) < floor
+        )
+        chain.rival = message if chain.held is not None and is_sibling else None
         if chain.rival is None:
             self._drop(message)
         return []

@@ -79,9 +79,12 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
             state.term = event.term
             state.claim = event.id
         case SchedulerHeartbeat():
-            pass
+            if event.summary is not None:
+                state.compaction.summarized = sequence + state.observed.sequence
         case PolicyActivated():
             _activate(state, event)
+        case PodDeferred(is_restated=True):
+            state.compaction.deferral_cursor = event.uid
         case PodDeferred():
             state.backlog.record_waiting_reasons(
                 event.uid, event.reasons, event.group, event.equivalence_class
@@ -129,8 +132,10 @@ def _fold_compaction(
             # compaction has progressed.
             state.compaction.cursor = event.placement
         case CompactionStarted():
-            state.compaction.record_start(sequence, state.now_ns, erases=bool(event.erased_by))
-            state.backlog.forget_waiting_reasons_for_agents()
+            is_full = state.features.start_summaries
+            state.compaction.record_start(event, sequence, state.now_ns, is_full=is_full)
+            if not is_full:
+                state.backlog.forget_waiting_reasons_for_agents()
         case CompactionCompleted():
             state.compaction.record_completion()
         case _:
@@ -222,3 +227,5 @@ def _activate(state: ProjectionTables, event: PolicyActivated) -> None:
         state.groups.restore(GroupRecordsDump())
     if not state.features.pod_lifetimes:
         state.lifetimes = PodLifetimes()
+    if not state.features.start_summaries:
+        state.compaction.forget_start_summaries()

@@ -341,7 +341,8 @@ def _restate(placement: Placement, event: PlacementRestated) -> None:
     if event.stage > placement.stage or not placement.message:
         placement.message = event.message
     placement.grace_s = event.grace_s
-    placement.node = event.node or placement.node
+    placement.node = event.node or event.booked_node or placement.node
+    placement.requests = event.requests or placement.requests
     placement.stage = max(placement.stage, PlacementStage(event.stage))
     placement.intent = max(placement.intent, PlacementDesiredState(event.intent))
     placement.seen = placement.seen or event.seen

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from mcs.errors import BadFrame, LogLost
-from mcs.events import codec
+from mcs.events import codec, subjects
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame, digest, running_digest
 from mcs.events.observations import OperatorAction, OperatorCommanded, UnknownEvent
@@ -261,6 +261,8 @@ class State(ProjectionTables):
         self.decided = self.lasts[subject] = LogPosition(sequence=sequence, digest=self.tip)
         self.cycle = frame.cycle
         fold_decisions(self, frame.events, sequence)
+        if subject != subjects.GLOBAL_DECISIONS:
+            self._count_pod_events(frame)
         for listener in listeners:
             listener.after_decision(self, message)
 
@@ -340,7 +342,13 @@ class State(ProjectionTables):
         for event in frame.events:
             if problem := OBSERVATION_FOLDS[type(event)](self, frame, channel.resync, event):
                 self._skip(problem, sequence, subject)
+        if subjects.delegate_source(frame.channel) is not None:
+            self._count_pod_events(frame)
         return admission
+
+    def _count_pod_events(self, frame: ObservationFrame | DecisionFrame) -> None:
+        if self.features.start_summaries:
+            self.compaction.pod_events += len(frame.events)
 
     def _fold_commands(self, frame: ObservationFrame, sequence: int, subject: str) -> None:
         """Fold the operator commands in a frame, and ignore any that were already folded."""

@@ -19,6 +19,7 @@ import msgspec
 from mcs.errors import LogLost, Unavailable, flatten_errors
 from mcs.kubernetes.consent import includes_target, list_targets_of_accounts, list_targets_of_object
 from mcs.kubernetes.kinds import SERVICE_ACCOUNTS
+from mcs.log.agent_start import find_agent_start
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.names import TARGET_LABELS
 from mcs.networking.open_services import API_SERVER, EXTERNAL_NAME
@@ -165,24 +166,27 @@ class ServiceConnector:
         The previous ledger stays in use until the new one is complete, so connections stay open.
 
         Raises:
-            LogLost: The log cannot be read from its start. This is raised in an exception group.
+            LogLost: The log cannot be read up to its end. This is raised in an exception group.
         """
         context = self._context
         while True:
-            placements = PlacementLedger.for_source(context.log, context.name)
-            placements.subscribe(lambda *_: self._ledger_changed.set())
+            has_caught_up = False
             try:
+                start = await find_agent_start(context.log)
+                placements = PlacementLedger.for_source(context.log, context.name, start)
+                placements.subscribe(lambda *_: self._ledger_changed.set())
                 async with EndlessTaskGroup() as tasks:
                     tasks.create_task(placements.run())
                     await placements.wait_until_caught_up()
+                    has_caught_up = True
                     self._ledger = placements.ledger
                     self._ledger_changed.set()
                     self._has_read_log.set()
             except* (LogLost, Unavailable) as errors:
-                if errors.subgroup(LogLost) and self._ledger is not placements.ledger:
+                if errors.subgroup(LogLost) and not has_caught_up:
                     raise
                 cause = flatten_errors(errors)[0]
-                _logger.warning("reading the log again from its start: %s", cause)
+                _logger.warning("reading the log again: %s", cause)
             await context.clock.sleep(REREAD_DELAY_S)
 
     async def _forget_ended_placements(self) -> None:

@@ -28,6 +28,7 @@ import msgspec
 
 from mcs.decisions.cycle import decide, warm_up_caches
 from mcs.decisions.cycle_frames import FramedCycle, build_cycle_frames
+from mcs.decisions.upkeep.compaction import needs_base_snapshot
 from mcs.errors import (
     REMEDY,
     AppendRejected,
@@ -40,7 +41,6 @@ from mcs.errors import (
 from mcs.events import codec, subjects
 from mcs.events.decisions import (
     DEFAULT_POLICY,
-    CompactionStarted,
     Decision,
     Policy,
     PolicyActivated,
@@ -392,8 +392,7 @@ class Scheduler:
             await self._append_until_resolved(cycle)
         self._busy_sender.record_append(term)
         if self.active:
-            compacts = any(isinstance(event, CompactionStarted) for event in events)
-            self._snapshotter.save_if_due(self.state, base=compacts)
+            self._snapshotter.save_if_due(self.state, base=any(map(needs_base_snapshot, events)))
         for index, (frame, (subject, data)) in enumerate(
             zip(cycle.frames, cycle.messages, strict=True)
         ):

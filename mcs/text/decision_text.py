@@ -72,7 +72,8 @@ def describe_decision(event: Decision) -> StyledText:
                 "a scheduler ", verb("became active"), f": term {event.term}{version}"
             )
         case SchedulerHeartbeat():
-            return build_text(quiet("nothing to decide"))
+            words = "nothing to decide" if event.summary is None else "summarized the clusters"
+            return build_text(quiet(words))
         case PolicyActivated():
             rules = f"rules {event.rules}, schema {event.schema}: "
             return build_text(verb("policy"), " activated, ", rules, describe_policy(event.policy))

@@ -20,6 +20,7 @@ from mcs.events.decisions import (
     Decision,
     NodesReserved,
     PlacementRestated,
+    PodDeferred,
     PodPlaced,
     SchedulerHeartbeat,
 )
@@ -176,10 +177,14 @@ class LogFormatter:
             words=words,
             uid=uid,
             proxy=proxy,
-            quiet=isinstance(event, _QUIET),
+            quiet=_is_routine(event),
             event=event,
             cycle=cycle,
         )
+
+
+def _is_routine(event: Observation | Decision | None) -> bool:
+    return isinstance(event, _QUIET) or (isinstance(event, PodDeferred) and event.is_restated)
 
 
 def format_log_columns(

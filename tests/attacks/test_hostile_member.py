@@ -167,7 +167,7 @@ def test_a_cluster_cannot_impersonate_another_by_joining_again_i9():
         world.store("mcs.obs.c3.cluster", codec.encode(frame))
 
     assert sorted(world.state.membership.members) == ["c1", "c2", "c3"]
-    assert isinstance(world.cycle()[0], PodPlaced)
+    assert any(isinstance(event, PodPlaced) for event in world.cycle())
 
 
 def test_kubernetes_events_reported_for_another_clusters_placement_are_ignored():

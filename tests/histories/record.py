@@ -372,7 +372,7 @@ def _revoke_unsent_placement(world):
     for is_final in (False, True):
         unsent = UnsentManifest(placement="unsent.1", is_final=is_final)
         world.proxies("c7", proxy("unsent", pinned_to="c8", unsent=unsent))
-        world.tick(5, times=7)
+        world.tick(5, times=1 if is_final else 7)
         while world.cycle():
             pass
     assert not world.state.ledger.placements["unsent.1"].live

@@ -21,6 +21,7 @@ from mcs.events.frames import DecisionFrame, ObservationFrame, digest
 from mcs.events.observations import ClusterJoined
 from mcs.kubernetes.kinds import NAMESPACES, NODES, PODS
 from mcs.kubernetes.pods.delegate import build_delegate_manifest, compute_manifest_digest
+from mcs.log.agent_start import WHOLE_LOG
 from mcs.log.cluster_status import ClusterStatus
 from mcs.names import OPEN_NAMESPACE, Keys, PodKey, format_delegate_name
 from mcs.ports import Patch, Stream
@@ -171,6 +172,7 @@ class Member:
             "settings": AgentSettings(cluster=self.name),
             "cluster": self.cluster,
             "log": self.connection,
+            "log_start": WHOLE_LOG,
             "requests": self.connection,
             "sealed": self.sealed,
             "streams": None,

@@ -13,10 +13,10 @@ from typing import Final
 from mcs.adapters.nats.event_log import JetStream
 from mcs.decisions.cycle import decide
 from mcs.decisions.cycle_frames import build_cycle_frames
+from mcs.decisions.upkeep.compaction import needs_base_snapshot
 from mcs.events import subjects
 from mcs.events.decisions import (
     DEFAULT_POLICY,
-    CompactionStarted,
     Decision,
     PolicyActivated,
     SchedulerClaimed,
@@ -123,7 +123,7 @@ class HistoryWriter:
     def _run_cycles(self, time_ns: int) -> None:
         while True:
             events, is_complete = decide(self.state)
-            if any(isinstance(event, CompactionStarted) for event in events):
+            if any(map(needs_base_snapshot, events)):
                 self._take_snapshot(base=True)
             self._append(events or (SchedulerHeartbeat(),), time_ns)
             if is_complete or not events:

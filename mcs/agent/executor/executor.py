@@ -144,6 +144,9 @@ class PlacementExecutor:
             tasks.create_task(self._sets.run())
             tasks.create_task(self._creator.created_namespaces.run())
             tasks.create_task(self._stalls.run(self._list_begun_creations))
+            tasks.create_task(
+                self._placements.read_earlier_ends(self._list_unexplained_delegates())
+            )
             await self._queue.run()
 
     def _assume_creates_in_flight(self) -> None:
@@ -162,6 +165,13 @@ class PlacementExecutor:
             is_refused = self._switch.is_off and not placement.runs_locally
             if unseen and placement.decided and (is_refused or not placement.should_delegate_run):
                 self._requests.assume_request_in_flight(placement.id)
+
+    def _list_unexplained_delegates(self) -> set[str]:
+        """Return the placement ids of the delegates whose decision this agent has not read."""
+        placements = self._placements.ledger.placements
+        return {
+            id for id in self._pods.delegates if id not in placements or not placements[id].decided
+        }
 
     def _list_pending_creations(self) -> list[str]:
         """Return the ids of the placements for which this agent may still create a delegate."""

@@ -122,7 +122,7 @@ class ProxyFeedbackController:
         self._cluster_status = cluster_status = context.cluster_status
         self._pods = pods = context.pods
         self._keys = context.keys
-        self._placements = PlacementLedger.for_source(context.log, name)
+        self._placements = PlacementLedger.for_source(context.log, name, context.log_start)
         self._queue = WorkQueue(
             self._reconcile,
             clock,
@@ -222,8 +222,9 @@ class ProxyFeedbackController:
             return
         uids = self._views.apply(event, placement)
         if isinstance(event, PodDeferred):
-            # All proxies are reconciled after the replay of the log anyway.
-            if self.ready.is_set():
+            # All proxies are reconciled after the replay of the log anyway, and a restated
+            # deferral changes nothing for an agent that has read the original.
+            if self.ready.is_set() and not event.is_restated:
                 self._deferrals.notify(uids)
             self._undecided_since_s.pop(event.uid, None)
             return

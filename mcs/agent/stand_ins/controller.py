@@ -108,7 +108,7 @@ class StandInController:
             context.cluster, context.keys, context.clock, self._namespace, self._on_stand_in
         )
         self._relays = RelaySpecInformer(context)
-        self._heartbeats = TargetHeartbeats(context.log)
+        self._heartbeats = TargetHeartbeats(context.log, context.log_start)
         # Whether each target runs a relay, according to its last heartbeat.
         self._has_relay: dict[str, bool] = {}
         self._progress: dict[str, _Progress] = {}

@@ -109,8 +109,6 @@ class VirtualNodeController:
                 self._pods.synced,
             ):
                 await synced.wait()
-            for cluster in self._cluster_status.known.values():
-                self._targets.add_cluster_from_compaction(cluster)
             for target in self._targets.list_cluster_names():
                 self._queue.add(target)
             self.ready.set()

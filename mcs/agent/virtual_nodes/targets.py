@@ -9,14 +9,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Final
 
 import msgspec
 
-from mcs.events import subjects
-from mcs.events.decisions import KnownCluster
+from mcs.errors import BadFrame
+from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
+from mcs.events.summaries import KnownCluster
+from mcs.log.agent_start import WHOLE_LOG, AgentStart
+from mcs.log.backward_search import search_backward
 from mcs.log.cluster_status import ClusterRemoval
 from mcs.log.consumer import StreamConsumer
 from mcs.ports import EventLog, StoredMessage, Stream
@@ -45,22 +49,25 @@ class AgentEpoch(msgspec.Struct):
 
 
 class TargetHeartbeats:
-    """A log reader that tracks which clusters are targets, and their latest heartbeats."""
+    """A log reader that tracks which clusters are targets, and their latest heartbeats.
 
-    def __init__(self, log: EventLog) -> None:
+    Attributes:
+        caught_up: Set once the reader knows every cluster and its last heartbeat.
+    """
+
+    def __init__(self, log: EventLog, start: AgentStart = WHOLE_LOG) -> None:
+        self.caught_up = asyncio.Event()
+        self._log = log
         self._epochs: dict[str, list[AgentEpoch]] = {}
         self._seen_ns: dict[str, int] = {}
         self._listeners: list[Listener] = []
+        self._earlier_clusters = start.clusters
         self._consumer = StreamConsumer(
             log,
             Stream.OBSERVATIONS,
             subjects.observation("*", subjects.CLUSTER),
+            after=start.federation.observations,
         )
-
-    @property
-    def caught_up(self) -> asyncio.Event:
-        """An `asyncio.Event` that is set once the reader has caught up with the event log."""
-        return self._consumer.caught_up
 
     def subscribe(self, listener: Listener) -> None:
         """Register a listener for all later joins and heartbeats."""
@@ -72,24 +79,20 @@ class TargetHeartbeats:
         Raises:
             LogLost: The log was replaced or has lost messages.
         """
-        await self._consumer.run(self._fold)
-
-    def add_cluster_from_compaction(self, cluster: KnownCluster) -> None:
-        """Add a cluster whose join was trimmed from the log but restated by a compaction.
-
-        Call this only after `caught_up` is set.
-        """
-        epochs = self._epochs.setdefault(cluster.name, [])
-        # A compaction records epoch 0 for a cluster that was removed. This class considers only
-        # epoch numbers above 0, so use 1 for such a cluster.
-        number = max(cluster.epoch, 1)
-        restated = next((epoch for epoch in epochs if epoch.number == number), None)
-        if restated is None:
-            restated = AgentEpoch(number=number)
-            epochs.insert(0, restated)
-        restated.uid = cluster.uid
-        restated.is_target = TARGET in cluster.roles
-        restated.heartbeat = restated.heartbeat or ClusterHeartbeat(kubernetes=cluster.kubernetes)
+        for cluster in self._earlier_clusters:
+            # A summary records epoch 0 for a cluster that was removed. This class considers only
+            # epoch numbers above 0, so use 1 for such a cluster.
+            epoch = AgentEpoch(max(cluster.epoch, 1), cluster.uid, TARGET in cluster.roles)
+            self._epochs[cluster.name] = [epoch]
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._consumer.run(self._fold))
+            await self._consumer.caught_up.wait()
+            async with asyncio.TaskGroup() as lookups:
+                for cluster in self._earlier_clusters:
+                    is_target = TARGET in cluster.roles and not cluster.removed
+                    if is_target and self.get_heartbeat(cluster.name) is None:
+                        lookups.create_task(self._look_up_heartbeat(cluster))
+            self.caught_up.set()
 
     def list_cluster_names(self) -> list[str]:
         """Return the sorted names of all clusters that appear in the log."""
@@ -126,6 +129,27 @@ class TargetHeartbeats:
         seen_ns = self._seen_ns.get(cluster_name)
         return format_metav1_micro_time(seen_ns / 1e9) if seen_ns else ""
 
+    async def _look_up_heartbeat(self, cluster: KnownCluster) -> None:
+        """Find the last heartbeat of a cluster that has sent none since the summary."""
+
+        def parse(stored: StoredMessage, _: StoredMessage | None) -> ClusterHeartbeat | None:
+            with suppress(BadFrame):
+                frame, _unknown = codec.decode_observation(stored.subject, stored.data)
+                # A later epoch may belong to another cluster that uses this name.
+                if frame.epoch <= cluster.epoch:
+                    events = reversed(frame.events)
+                    return next((e for e in events if isinstance(e, ClusterHeartbeat)), None)
+            return None
+
+        epoch, heartbeat = self._epochs[cluster.name][0], None
+        subject = subjects.observation(cluster.name, subjects.CLUSTER)
+        if (newest := await self._log.last(Stream.OBSERVATIONS, subject)) is not None:
+            self._seen_ns.setdefault(cluster.name, newest.time_ns)
+            heartbeat = await search_backward(self._log, newest, parse)
+        # If all heartbeats were trimmed, the cluster keeps its virtual node without any capacity.
+        unknown = ClusterHeartbeat(kubernetes=cluster.kubernetes)
+        epoch.heartbeat = epoch.heartbeat or heartbeat or unknown
+
     def _fold(self, stored: StoredMessage, frame: ObservationFrame) -> None:
         self._seen_ns[frame.cluster] = stored.time_ns
         for event in frame.events:
@@ -133,11 +157,19 @@ class TargetHeartbeats:
                 case ClusterJoined():
                     self._join(frame.cluster, stored.sequence, event)
                 case ClusterHeartbeat():
-                    self._get_epoch(frame.cluster, frame.epoch).heartbeat = event
+                    self._record_heartbeat(frame.cluster, frame.epoch, event)
                 case _:
                     continue
             for listener in self._listeners:
                 listener(frame.cluster)
+
+    def _record_heartbeat(self, name: str, number: int, heartbeat: ClusterHeartbeat) -> None:
+        current = self._get_epoch(name, number)
+        current.heartbeat = heartbeat
+        # The heartbeats of this cluster's earlier epochs are outdated from now on.
+        for epoch in self._epochs[name]:
+            if epoch.number < number and epoch.uid == current.uid:
+                epoch.heartbeat = None
 
     def _join(self, name: str, sequence: int, join: ClusterJoined) -> None:
         epochs = self._epochs.setdefault(name, [])

@@ -196,5 +196,6 @@ def test_a_compaction_repeats_the_deferrals_that_agents_need(world):
 
     world.tick(900, times=100)
 
-    assert deferred in [event for _ in range(4) for event in world.cycle()]
+    restated = msgspec.structs.replace(deferred, is_restated=True)
+    assert restated in [event for _ in range(4) for event in world.cycle()]
     world.replay()

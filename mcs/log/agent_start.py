@@ -1,0 +1,150 @@
+"""Finds the positions at which a starting agent or relay begins to read the log.
+
+The scheduler regularly summarizes the federation, and each summary names the newest compaction that
+has restated all pods. A start therefore reads only the end of the log (decision 0070).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from mcs.errors import BadFrame
+from mcs.events import codec, subjects
+from mcs.events.decisions import CompactionStarted, Decision, SchedulerHeartbeat
+from mcs.events.event import LogPosition
+from mcs.events.features import get_features
+from mcs.events.frames import DecisionFrame, digest
+from mcs.events.summaries import FederationSummary, KnownCluster
+from mcs.log.backward_search import search_backward
+from mcs.log.checked_log import StreamFingerprint
+from mcs.log.compactions import find_first_compaction
+from mcs.log.reader import StreamPositions
+from mcs.ports import EventLog, StoredMessage, Stream, StreamInfo
+
+SHORT_LOG_MESSAGES: Final = 1000
+"""The number of messages up to which reading a whole log is cheaper than searching it."""
+MAX_MISSED_DECISIONS: Final = 1000
+"""The number of decisions before a compaction that an agent reads because its predecessor has not.
+
+A compaction restates the state of each pod, but not the Kubernetes Events that users should see.
+Reading from the predecessor's position keeps those Events during a takeover.
+"""
+_BEGINNING: Final = StreamPositions(0, 0)
+
+
+class AgentStart(NamedTuple):
+    """The positions after which an agent reads. The position 0 is the oldest stored message.
+
+    Attributes:
+        federation: The position for federation-wide decisions, joins and heartbeats.
+        pods: The position for the decisions about pods, and the observations of delegates.
+        clusters: The clusters that joined before the position `federation`.
+    """
+
+    federation: StreamPositions = _BEGINNING
+    pods: StreamPositions = _BEGINNING
+    clusters: tuple[KnownCluster, ...] = ()
+
+
+WHOLE_LOG: Final = AgentStart()
+
+
+def get_summary(event: Decision) -> FederationSummary | None:
+    """Return the summary of the federation that a decision contains, if any."""
+    if isinstance(event, SchedulerHeartbeat):
+        return event.summary
+    if isinstance(event, CompactionStarted):
+        return FederationSummary(
+            clusters=event.clusters,
+            schema=event.schema,
+            grow_after_s=event.grow_after_s,
+            fair_sharing=event.fair_sharing,
+        )
+    return None
+
+
+async def find_agent_start(
+    log: EventLog,
+    infos: Mapping[Stream, StreamInfo] | None = None,
+    *,
+    predecessor: StreamFingerprint | None = None,
+) -> AgentStart:
+    """Find the latest positions from which an agent can rebuild its state.
+
+    Args:
+        log: The event log.
+        infos: The current information about both streams, if the caller has it.
+        predecessor: The last decision that the previous agent of this cluster has read.
+
+    Raises:
+        LogLost: The log lost messages.
+        Unavailable: The log did not respond, or was trimmed during the search.
+    """
+    infos = infos or {stream: await log.info(stream) for stream in Stream}
+    if sum(info.last - info.first + 1 for info in infos.values()) > SHORT_LOG_MESSAGES:
+        newest = await log.last(Stream.DECISIONS, subjects.GLOBAL_DECISIONS)
+        found = await search_backward(log, newest, _parse_summary) if newest else None
+        if found is not None:
+            position, summary = found
+            pods = await _find_start_of_pods(log, summary.compaction, predecessor)
+            return AgentStart(federation=position, pods=pods, clusters=summary.clusters)
+    compaction = await find_first_compaction(log) if infos[Stream.DECISIONS].first > 1 else None
+    return AgentStart(clusters=compaction.clusters if compaction is not None else ())
+
+
+def _parse_summary(
+    stored: StoredMessage, following: StoredMessage | None
+) -> tuple[StreamPositions, FederationSummary] | None:
+    """Return a message's summary and the position before it, if a scheduler wrote the message."""
+    # Most messages are plain heartbeats, and this test is much faster than decoding them.
+    if following is None or b'"clusters"' not in stored.data:
+        return None
+    frame, successor = _decode(stored), _decode(following)
+    # A foreign message can claim anything, but no later decision refers to it (decision 0031).
+    position = LogPosition(sequence=stored.sequence, digest=digest(stored.subject, stored.data))
+    if frame is None or successor is None or successor.previous_on_subject != position:
+        return None
+    for event in frame.events:
+        summary = get_summary(event)
+        # The start of a compaction names no earlier compaction, so it is the best summary only in
+        # a schema that has no others.
+        if summary is not None and (
+            isinstance(event, SchedulerHeartbeat)
+            or not get_features(summary.schema).start_summaries
+        ):
+            return _get_position_before_cycle(stored.sequence, frame), summary
+    return None
+
+
+async def _find_start_of_pods(
+    log: EventLog, compaction: int, predecessor: StreamFingerprint | None
+) -> StreamPositions:
+    """Return a position at or shortly before the compaction that began at `compaction`."""
+    start = await _read_position_before(log, compaction, subjects.GLOBAL_DECISIONS)
+    if predecessor is None or not predecessor.subject:
+        return start
+    if not 0 < start.decisions - predecessor.position <= MAX_MISSED_DECISIONS:
+        return start
+    earlier = await _read_position_before(log, predecessor.position, predecessor.subject)
+    # The predecessor's last message can be a foreign one, which may name any position.
+    return earlier if earlier.decisions >= 0 and earlier.is_at_or_before(start) else start
+
+
+async def _read_position_before(log: EventLog, sequence: int, subject: str) -> StreamPositions:
+    """Return the position before a decision's cycle, or the beginning if it cannot be read."""
+    stored = await log.get(Stream.DECISIONS, sequence, subject)
+    frame = _decode(stored) if stored is not None else None
+    return _BEGINNING if frame is None else _get_position_before_cycle(sequence, frame)
+
+
+def _get_position_before_cycle(sequence: int, frame: DecisionFrame) -> StreamPositions:
+    """Return the position of the state in which the cycle of a frame was decided."""
+    return StreamPositions(decisions=sequence - frame.index - 1, observations=frame.based_on)
+
+
+def _decode(stored: StoredMessage) -> DecisionFrame | None:
+    with suppress(BadFrame):
+        return codec.decode_decision(stored.subject, stored.data)[0]
+    return None
