@@ -209,8 +209,10 @@ class CachedHistory:
                 # The pod may have been deleted before the part of the log that has been read.
                 await self.cache.read_older_segment(since)
                 continue
-            # The answer does not wait for a pod's older events. The web UI repeats its request when
-            # the cache has read them.
-            if any(self.cache.lacks_older_events(each.explanation.uid) for each in pods):
+            # The state explains an existing pod, whose events can be as old as the log. For the
+            # past, read the older events, after which the web UI repeats its request.
+            uid = pods[-1].explanation.uid
+            is_past = bool(at) or uid not in self.cache.state.backlog.proxies
+            if is_past and self.cache.lacks_older_events(uid):
                 await self.cache.request_older_segment()
             return pods

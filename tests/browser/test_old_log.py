@@ -51,9 +51,15 @@ async def test_only_a_longer_range_makes_the_web_ui_read_older_events(tmp_path):
         await eventually(lambda: has_read_everything(page), timeout_s=30)
 
 
-async def test_the_details_of_an_old_pod_show_its_first_events(tmp_path):
+async def test_the_details_of_an_old_pod_read_its_first_events_only_on_request(tmp_path):
     async with (
         serve_old_log(tmp_path) as address,
         shown(f"{address}/#view=pods&pod=c1/default/service-1") as page,
     ):
-        await expect(page.locator(".pod-details")).to_contain_text("placed on c1 node n0")
+        details = page.locator(".pod-details")
+        await expect(details).to_contain_text("are not loaded")
+        assert not await has_read_everything(page)
+
+        await details.get_by_role("button", name="Load older events").click()
+
+        await expect(details).to_contain_text("placed on c1 node n0")

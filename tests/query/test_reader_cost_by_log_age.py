@@ -162,6 +162,7 @@ async def start_web_ui(log):
         await cached.timeline()
         await cached.timeline(("10m", ""))
         await cached.web_view("2m")
+        await cached.explain("default/service-1", with_evidence=True)
         await cached.list_other_pods("c1", "n0", "")
         assert (await cached.usage("10m", "")).rows
         await asyncio.sleep(30)
@@ -228,6 +229,20 @@ async def test_the_query_server_reads_back_only_to_a_deleted_pod(connect):
         assert log.traffic.messages < total / 4
 
         assert (await client.why(refer_to("job-3"))).pod.cluster
+
+
+async def test_the_web_ui_reads_back_only_to_a_deleted_pod_or_an_earlier_decision(connect):
+    log = connect(OLD)
+    total = sum(len(stream.messages) for stream in log.broker.streams.values())
+    cached = open_history(log).cached()
+    async with run_in_background(cached.follow()):
+        assert await cached.next_decision("c1", "30m", backward=True)
+        (pod,) = await cached.explain("default/job-701")
+        assert pod.explanation.last_decision
+        assert log.traffic.messages < total / 3
+
+        (pod,) = await cached.explain("default/job-3")
+        assert pod.explanation.last_decision
 
 
 async def test_a_distant_query_server_says_that_it_still_searches_for_a_deleted_pod(connect):

@@ -4,6 +4,7 @@ import { renderIcon } from "../components/icons.js";
 import { renderError, renderFacts, renderLoading } from "../components/page.js";
 import { renderSentence } from "../components/sentence.js";
 import { getPodTone, renderPodStatus, renderStatus } from "../components/status.js";
+import { hasUnreadEvents } from "../components/unread-events.js";
 import { createLookup } from "../core/api.js";
 import { getLogEnd } from "../core/live.js";
 import { redraw } from "../core/redraw.js";
@@ -108,7 +109,9 @@ function renderLogsCommand({ source, namespace, name }) {
 
 function renderExplanation({ explanation, error, hasEvidence }, events) {
   const createdMs = events.length ? Date.parse(events[0].time) : 0;
-  if (createdMs > (getSelectedTime() ?? Infinity)) {
+  // If older events are unread, the first event can be much later than the pod's creation.
+  const isFirstEvent = !hasUnreadEvents(Date.parse(explanation?.answer.created));
+  if (isFirstEvent && createdMs > (getSelectedTime() ?? Infinity)) {
     return html`<div class="answer tone-neutral">
       <p class="answer-summary">The pod did not exist yet at the selected time.</p>
       <p><a href=${linkToTime(createdMs)}>Go to its creation</a></p>
@@ -126,12 +129,14 @@ function renderExplanation({ explanation, error, hasEvidence }, events) {
 export function renderPodDetails(pod) {
   const [lookup, events] = [explainSelectedPod(), listPodEvents()];
   const answer = lookup.explanation?.answer;
+  const createdMs = Date.parse(answer?.created);
+  const hasEvents = events.length > 0 || hasUnreadEvents(createdMs);
   return html`<div class="pod-details stack">
     <div class="pod-heading">
       <p class="muted small">Pod in <bdi>${pod.namespace}</bdi></p>
       <div class="page-title"><h2>${pod.name}</h2>${answer ? renderPodStatus(answer) : nothing}</div>
     </div>
     ${renderExplanation(lookup, events)}
-    ${events.length ? [renderPodEvents(pod, events), renderLogsCommand(pod)] : nothing}
+    ${hasEvents ? [renderPodEvents(pod, events, createdMs), renderLogsCommand(pod)] : nothing}
   </div>`;
 }

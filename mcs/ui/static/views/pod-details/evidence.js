@@ -2,6 +2,7 @@
 import { html, nothing } from "../../lit-html.js";
 import { renderIcon } from "../../components/icons.js";
 import { renderSentence } from "../../components/sentence.js";
+import { hasUnreadEvents, renderUnreadEvents } from "../../components/unread-events.js";
 import { getLogEnd } from "../../core/live.js";
 import { redraw } from "../../core/redraw.js";
 import { route } from "../../core/router.js";
@@ -48,6 +49,7 @@ function renderVerdict(verdict, hasEvidence) {
     )),
   ];
   if (!hasEvidence) reasons.push("Reading the event log…");
+  else if (hasUnreadEvents(0)) reasons.push(renderUnreadEvents(0));
   return html`<li><details @toggle=${({ target }) => target.open && requestEvidence()}>
     <summary>
       ${renderIcon("chevron-right")}
@@ -110,7 +112,8 @@ function removePodName(text, { namespace, name }) {
   return text.slice(0, index) + text.slice(index + fullName.length);
 }
 
-export function renderPodEvents(pod, events) {
+// Render the events of a pod, which was created at the Unix time `createdMs`.
+export function renderPodEvents(pod, events, createdMs) {
   const selectedMs = getSelectedTime() ?? Infinity;
   const renderEvent = ({ time, text }, index) => {
     const delayMs = index ? Date.parse(time) - Date.parse(events[index - 1].time) : 0;
@@ -120,9 +123,10 @@ export function renderPodEvents(pod, events) {
       <span>${renderSentence(removePodName(text, pod))}</span>
     </li>`;
   };
-  const hasLaterEvents = Date.parse(events.at(-1).time) > selectedMs;
+  const hasLaterEvents = Date.parse(events.at(-1)?.time) > selectedMs;
   return html`<section aria-label="Events">
     <h3>Events</h3>
+    ${hasUnreadEvents(createdMs) ? renderUnreadEvents(createdMs) : nothing}
     ${hasLaterEvents ? html`
       <p class="muted">Hollow dots mark events after the selected time.</p>` : nothing}
     <ol class="pod-events">${events.map(renderEvent)}</ol>
