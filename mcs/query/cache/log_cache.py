@@ -24,6 +24,7 @@ from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.reader import StreamPositions, fold, read_timestamp_ns
 from mcs.log.starting_state import load_starting_state
 from mcs.ports import ChildProcessRunner, EventLog, Snapshots, Stream
+from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State
 from mcs.projections.timeline import MAX_MARKS, MAX_SAMPLES, Timeline, downsample
 from mcs.projections.usage import UsageTotals, add_usage_totals
@@ -352,11 +353,27 @@ class LogCache:
                 await asyncio.wait(packing)
             metered, self._recent = self._find_nearest(position), None
             if metered is None:
-                state = await load_starting_state(self._log, self._snapshots, position, whole=True)
-                metered = StateWithResourceUsage(state, CachedLogSegment(self._spacing, self._fork))
+                metered = await self._load_first_state(position)
             await fold(self._log, metered.state, position)
             self._recent = metered
             return metered
+
+    async def _load_first_state(self, position: StreamPositions) -> StateWithResourceUsage:
+        """Load the state with which the log begins, for a position before every packed state."""
+        state = await load_starting_state(self._log, self._snapshots, position, whole=True)
+        metered = StateWithResourceUsage(state, CachedLogSegment(self._spacing, self._fork))
+        segment = next((each for each in self._segments if each.kept), None)
+        if segment is None:
+            return metered
+        # After a trim, the usage totals of the packed states still include the trimmed period.
+        # Fold up to the oldest packed state to find the totals with which the log now begins.
+        oldest = segment.kept[0]
+        first_state = serialize_state(state)
+        await fold(self._log, state, oldest.ends)
+        now_ms = state.now_ns // 1_000_000
+        totals = StateWithResourceUsage.unpack(oldest, segment).usage.get_totals(now_ms)
+        trimmed = add_usage_totals(totals, metered.usage.get_totals(now_ms), -1)
+        return StateWithResourceUsage(deserialize_state(first_state), segment, trimmed)
 
     async def _begin_segment(self, position: StreamPositions) -> LogSegmentIndexer:
         """Start caching a part of the log, from the newest snapshot before `position`.

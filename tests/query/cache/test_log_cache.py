@@ -280,6 +280,12 @@ async def test_the_cache_loses_no_data_when_the_clock_goes_backward():
     assert past.state.backlog.proxies["u39"].deferred
 
 
+async def read_hours(past, *positions):
+    moments = [ResolvedPointInTime(ends=each, time_ns=0, decided_ns=0) for each in positions]
+    before, after = [await past.read_usage(each) for each in moments]
+    return to_usage_hours(add_usage_totals(after, before, -1))
+
+
 async def test_recent_usage_is_available_before_the_whole_log_is_read():
     log = WorldLog(history()).connection
     cycles = await cycles_of(log)
@@ -287,15 +293,25 @@ async def test_recent_usage_is_available_before_the_whole_log_is_read():
     whole, past = LogCache(log, None, InlineFork()), LogCache(log, snapshots, InlineFork())
     await whole.follow(live=False)
 
-    async def held(past, begin, end):
-        moments = [
-            ResolvedPointInTime(ends=cycles[each], time_ns=0, decided_ns=0) for each in (begin, end)
-        ]
-        before, after = [await past.read_usage(each) for each in moments]
-        return to_usage_hours(add_usage_totals(after, before, -1))
-
-    spans = [(21, 28), (10, 25), (2, 28), (2, 5)]
-    asked = [asyncio.create_task(held(past, *span)) for span in spans]
+    spans = [(cycles[begin], cycles[end]) for begin, end in ((21, 28), (10, 25), (2, 28), (2, 5))]
+    asked = [asyncio.create_task(read_hours(past, *span)) for span in spans]
     await past.follow(live=False)
     for span, answer in zip(spans, asked, strict=True):
-        assert await answer == await held(whole, *span) != []
+        assert await answer == await read_hours(whole, *span) != []
+
+
+@pytest.mark.parametrize("base", [5, 6])
+async def test_usage_from_the_beginning_leaves_out_a_period_that_was_trimmed_later(base):
+    log = WorldLog(history()).connection
+    cycles = await cycles_of(log)
+    snapshots = await snapshots_at(log, cycles[base])
+    older, newer = LogCache(log, None, InlineFork()), LogCache(log, snapshots, InlineFork())
+    await older.follow(live=False)
+    await log.trim(Stream.DECISIONS, cycles[base].decisions + 1)
+    await log.trim(Stream.OBSERVATIONS, cycles[base].observations + 1)
+    older.switch_log_connection(log, snapshots)
+    await newer.follow(live=False)
+
+    assert await read_hours(older, cycles[base], cycles[28]) == (
+        await read_hours(newer, cycles[base], cycles[28])
+    )
