@@ -110,10 +110,8 @@ async def measure_history_queries(report: Report, recording: Recording, rounds: 
         ):
             await anext(updates)
             report.add("start: the present", 1000 * (time.perf_counter() - began), "ms")
-            async for each in updates:
-                # `read` is the fraction of the log's history that the server has read.
-                if each["read"] == 1:
-                    break
+            # The server reads the past only on demand, as for the range "All" of the timeline.
+            await get(page, "line", **{"from": "obs:1"})
             read_s = time.perf_counter() - began
             report.add("start: the whole past", recording.events / read_s, "events/s")
             await updates.aclose()
