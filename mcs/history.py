@@ -44,7 +44,7 @@ def open_history(
         nats: The URLs of the NATS servers, separated by commas, as in `--nats`.
         nats_dir: A folder with credentials for NATS, as in `--nats-dir`.
         on_progress: A function that receives the progress of long queries.
-        on_notice: A function that receives a warning if a requested period begins before the log.
+        on_notice: A function that receives a warning if a result is incomplete.
 
     Raises:
         BadSettings: The folder, the URLs or the credentials are invalid.

@@ -10,6 +10,7 @@ from mcs.adapters.extras import format_extra_install_hint
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import BadSettings, Refused, Unavailable
 from mcs.query.history import History
+from mcs.query.pods.references import NameArgument
 from mcs.runtime.retry import retry
 from mcs.text.trace_spans import PodSpan
 
@@ -23,7 +24,13 @@ _MAX_RETRY_S: Final = 30.0
 
 
 async def send_traces(
-    history: History, *, pod: str = "", namespace: str = "", since: str = "", follow: bool = False
+    history: History,
+    *,
+    pod: str | NameArgument = "",
+    namespace: str = "",
+    since: str = "",
+    follow: bool = False,
+    whole_log: bool = False,
 ) -> int:
     """Send trace spans of pods from the log to OpenTelemetry, and return how many were sent.
 
@@ -36,7 +43,9 @@ async def send_traces(
     """
     sent = 0
     with closing(_create_sender()) as sender:
-        batches = history.spans(pod=pod, namespace=namespace, since=since, follow=follow)
+        batches = history.spans(
+            pod=pod, namespace=namespace, since=since, follow=follow, whole_log=whole_log
+        )
         async with aclosing(batches):
             async for spans in batches:
                 await send_span_batch(sender, spans, keep_trying=follow)

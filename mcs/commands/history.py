@@ -16,6 +16,7 @@ from mcs.commands.cli_support.options import (
     reading_options,
 )
 from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
+from mcs.commands.cli_support.pod_selection import whole_log_option
 
 
 @click.command(
@@ -28,6 +29,7 @@ from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
 @namespace_option()
 @source_option
 @at_option
+@whole_log_option
 @output_option()
 @reading_options
 @click.argument(
@@ -54,7 +56,12 @@ def history(
     source = pop_log_source(options)
     name = parse_name_argument(pod, namespace, default_namespace=resolve_namespace(namespace))
     validate_point_in_time_options(at)
-    pods = run_query(source, lambda log: read_histories_by_name(log, name, cluster=cluster, at=at))
+    pods = run_query(
+        source,
+        lambda log: read_histories_by_name(
+            log.reader, name, cluster=cluster, at=at, whole_log=options["whole_log"]
+        ),
+    )
     if output in DATA_FORMATS:
         echo_data([history_to_json(each) for each in pods], output)
     else:

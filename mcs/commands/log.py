@@ -21,7 +21,6 @@ from mcs.commands.cli_support.options import (
 )
 from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
 from mcs.commands.cli_support.pod_selection import (
-    find_selected_pod,
     parse_pod_filter,
     pod_filter_options,
 )
@@ -110,13 +109,14 @@ def log(
         entries = history.events(
             cluster=cluster,
             namespace=namespace,
-            pod=await find_selected_pod(history, argument, follow=follow),
+            pod=argument or "",
             since=since,
             after=options["after"],
             until=until,
             tail=None if tail < 0 else tail,
             routine=routine,
             follow=follow,
+            whole_log=options["whole_log"],
         )
         count = await print_events(entries, output, before_output=progress.close)
         if cluster and not count:

@@ -14,7 +14,6 @@ from mcs.commands.cli_support.options import (
     reading_options,
 )
 from mcs.commands.cli_support.pod_selection import (
-    find_selected_pod,
     parse_pod_filter,
     pod_filter_options,
 )
@@ -53,7 +52,13 @@ def trace(*, since: str, follow: bool, **options: Any) -> None:
     validate_point_in_time_options(since)
 
     async def send(history: History) -> int:
-        pod = await find_selected_pod(history, argument, follow=follow)
-        return await send_traces(history, pod=pod, namespace=namespace, since=since, follow=follow)
+        return await send_traces(
+            history,
+            pod=argument or "",
+            namespace=namespace,
+            since=since,
+            follow=follow,
+            whole_log=options["whole_log"],
+        )
 
     click.echo(f"sent {run_query(pop_log_source(options), send)} spans")

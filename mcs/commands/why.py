@@ -24,6 +24,7 @@ from mcs.commands.cli_support.options import (
     reading_options,
 )
 from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
+from mcs.commands.cli_support.pod_selection import whole_log_option
 
 if TYPE_CHECKING:
     from mcs.query.why.answer import WhyAnswer
@@ -44,6 +45,7 @@ if TYPE_CHECKING:
 @output_option("table", "wide", "json", "yaml")
 @source_option
 @at_option
+@whole_log_option
 @option_with_env_var(
     "--compare MOMENT",
     help="Also show what has changed for the pod since this point in time, in the same format as "
@@ -76,11 +78,12 @@ def why(
     The output starts with a summary and a suggested fix. The output then shows whether the pod fits
     in each cluster, followed by the pod's history and the related events.
 
-    To see the history and the events, you need NATS credentials or an export. The options --cluster
-    and --compare have the same requirement.
+    To see the history and the events, you need NATS credentials or an export. The options
+    --cluster, --compare and --whole-log have the same requirement.
     """
     from mcs.commands.cli_support.queries import run_query, validate_point_in_time_options
-    from mcs.query.explain_by_name import explain_by_name, explain_through_cluster
+    from mcs.query.explain_by_name import explain_by_name
+    from mcs.query.explain_through_cluster import explain_through_cluster
     from mcs.query.pods.references import parse_name_argument
 
     access = pop_cluster_access(options)
@@ -91,13 +94,24 @@ def why(
     if access is not None:
         # The variable MCS_CLUSTER may be set for other commands, so it is ignored here.
         refuse_options_that_need_the_log(
-            {"--cluster": is_on_command_line("cluster"), "--compare": compare}
+            {
+                "--cluster": is_on_command_line("cluster"),
+                "--compare": compare,
+                "--whole-log": is_on_command_line("whole_log"),
+            }
         )
         result = run_cluster_query(access, lambda client: explain_through_cluster(client, name, at))
     else:
         result = run_query(
             pop_log_source(options),
-            lambda log: explain_by_name(log, name, cluster=cluster, at=at, compare=compare),
+            lambda log: explain_by_name(
+                log.reader,
+                name,
+                cluster=cluster,
+                at=at,
+                whole_log=options["whole_log"],
+                compare=compare,
+            ),
         )
     _print_result(result, output, past=bool(at))
 

@@ -21,8 +21,8 @@ _FIRST_WINDOW: Final = 256
 # its window. Later windows are therefore sized to contain about this many messages.
 _WINDOW_MESSAGES: Final = 4000
 _MAX_GROWTH: Final = 16
-# A window is held in memory. This limit matters if a burst precedes a long quiet period.
-_MAX_WINDOW: Final = 250_000
+MAX_WINDOW: Final = 250_000
+"""The most sequences in a window, which limits the memory if a burst precedes a quiet period."""
 
 
 async def read_backward(
@@ -57,8 +57,12 @@ async def read_backward(
         for stored in reversed(messages):
             yield stored
         upto = low
-        fitting = window * _WINDOW_MESSAGES // max(1, len(messages))
-        window = min(fitting, window * _MAX_GROWTH, _MAX_WINDOW)
+        window = choose_next_window(window, len(messages), _WINDOW_MESSAGES)
+
+
+def choose_next_window(window: int, count: int, wanted_count: int) -> int:
+    """Return the size of a window for `wanted_count` messages, if the last one had `count`."""
+    return min(window * wanted_count // max(1, count), window * _MAX_GROWTH, MAX_WINDOW)
 
 
 async def read_newest_first(

@@ -7,8 +7,9 @@ log. This guarantees that the command finishes even if the log is busy.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Callable, Iterable
 from contextlib import aclosing
+from heapq import merge
 from itertools import chain
 from typing import Final, NamedTuple
 
@@ -171,6 +172,14 @@ async def read_newest_timestamp_ns(log: EventLog, end_position: StreamPositions)
 def get_chronological_key(stored: StoredMessage) -> tuple[int, bool]:
     """Return the key that sorts messages by server timestamp, with observations first on a tie."""
     return stored.time_ns, Stream.of(stored.subject) is Stream.DECISIONS
+
+
+def merge_chronologically(messages: Iterable[StoredMessage]) -> list[StoredMessage]:
+    """Sort messages of both streams as `read_chronologically` would, and drop duplicates."""
+    by_stream: dict[Stream, dict[int, StoredMessage]] = {stream: {} for stream in Stream}
+    for stored in sorted(messages, key=lambda each: each.sequence):
+        by_stream[Stream.of(stored.subject)][stored.sequence] = stored
+    return list(merge(*(each.values() for each in by_stream.values()), key=get_chronological_key))
 
 
 async def follow_chronologically(

@@ -22,9 +22,9 @@ from mcs.projections.usage import (
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cache.message_index import build_cluster_or_namespace_key, get_clusters_and_namespace
 from mcs.query.errors import NotInLog
-from mcs.query.events import parse_namespaced_pod_name
 from mcs.query.get.other_pods import OtherPodCollector
 from mcs.query.listings.pods import PodRow
+from mcs.query.pods.event_filter import parse_namespaced_pod_name
 from mcs.query.pods.references import NameArgument
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
@@ -185,7 +185,7 @@ class CachedHistory:
     ) -> list[PodExplanation]:
         """Explain the placement of each pod that has had the name `pod`.
 
-        `PodExplainer.explain` describes the arguments.
+        `Explainer.explain` describes the arguments.
 
         Raises:
             NotInLog: There is no such pod.

@@ -8,15 +8,14 @@ from typing import Final
 
 import msgspec
 
-from mcs.errors import BadName, BadSettings
+from mcs.errors import BadSettings
 from mcs.events import Decision, Observation
 from mcs.log.backward import find_position_before, read_newest_first
-from mcs.log.points_in_time import PointInTimeKind, parse_point_in_time
+from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.reader import (
     StreamPositions,
     read_chronologically,
 )
-from mcs.names import PodKey
 from mcs.ports import StoredMessage, Stream
 from mcs.query.event_position import (
     EventPosition,
@@ -26,6 +25,10 @@ from mcs.query.event_position import (
     parse_event_position,
 )
 from mcs.query.name_finder import PodNameFinder
+from mcs.query.pods.event_filter import EventFilter, build_event_filter, to_name_argument
+from mcs.query.pods.excerpt import PodExcerpt, read_excerpt_by_name
+from mcs.query.pods.name_search import start_pod_search
+from mcs.query.pods.references import NameArgument
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine, encode_cloud_event
@@ -69,106 +72,6 @@ class LogEntry(msgspec.Struct, frozen=True, kw_only=True):
         return encode_cloud_event(self.line, self.index, self.stream_identities, self.position)
 
 
-class EventFilter(msgspec.Struct, frozen=True, kw_only=True):
-    """The conditions that an event must meet. Empty fields match every event.
-
-    Attributes:
-        since: The position that `--since` names. It is None if the option names a time.
-        routine: Whether heartbeats and other routine events match.
-    """
-
-    cluster: str = ""
-    namespace: str = ""
-    pod: PodKey | None = None
-    since_ns: int = 0
-    since: StreamPositions | None = None
-    routine: bool = True
-
-    def matches(self, line: LogLine) -> bool:
-        """Return whether an event meets all conditions."""
-        if self.since is None and line.time_ns < self.since_ns:
-            return False
-        if line.quiet and not self.routine:
-            return False
-        if self.cluster and self.cluster not in line.clusters:
-            return False
-        return self.matches_pod(line)
-
-    def matches_pod(self, line: LogLine) -> bool:
-        """Return whether an event concerns the selected pod and namespace, if any are selected."""
-        proxy = line.proxy
-        if proxy is None:
-            return self.pod is None and not self.namespace
-        is_selected_pod = self.pod in {None, PodKey(proxy.namespace, proxy.name)}
-        return is_selected_pod and self.namespace in {"", proxy.namespace}
-
-
-def parse_namespaced_pod_name(text: str) -> PodKey:
-    """Parse `NAMESPACE/NAME`.
-
-    Raises:
-        BadName: The text has another form.
-    """
-    namespace, slash, name = text.partition("/")
-    if not slash or not namespace or not name or "/" in name:
-        raise BadName(f"{text!r} is not a pod name: use NAMESPACE/NAME, such as default/step-3")
-    return PodKey(namespace, name)
-
-
-async def build_event_filter(
-    reader: StateReader,
-    stream_ends: StreamPositions,
-    *,
-    cluster: str = "",
-    namespace: str = "",
-    pod: str,
-    since: str,
-    routine: bool = True,
-    follow: bool,
-) -> EventFilter:
-    """Build an event filter from the options of `mcs log` or `mcs trace`.
-
-    In an exported log, a duration in `since` counts back from the last message.
-
-    Raises:
-        BadName: `pod` is not `NAMESPACE/NAME`.
-        BadSettings: `since` is not a point in time, or `follow` is set for an exported log.
-        NoSuchMoment: `since` is a position that the log does not contain.
-    """
-    if reader.export and follow:
-        raise BadSettings(
-            f"{reader.export.folder} is an exported log, which gets no new events: "
-            "leave out --follow or --watch"
-        )
-    wanted = EventFilter(
-        cluster=cluster,
-        namespace=namespace,
-        pod=parse_namespaced_pod_name(pod) if pod else None,
-        routine=routine,
-    )
-    if not since:
-        return wanted
-    now_s = await reader.now_s(stream_ends)
-    query = parse_point_in_time(since, now_s)
-    if query is None or query.by is PointInTimeKind.TIME:
-        return msgspec.structs.replace(wanted, since_ns=query.number if query else int(now_s * 1e9))
-    moment = await reader.locate_point_in_time(since)
-    return msgspec.structs.replace(wanted, since_ns=moment.time_ns, since=moment.ends)
-
-
-def check_event_options(
-    *, since: str, after: str, until: str, tail: int | None, follow: bool
-) -> None:
-    """Raise `BadSettings` if the options of `mcs log` contradict each other."""
-    if until and follow:
-        raise BadSettings("--until cannot be combined with --follow or --watch: leave out one")
-    if after and (since or tail is not None):
-        raise BadSettings(
-            "--after cannot be combined with --since or --tail, because they would skip events: "
-            "leave out one"
-        )
-
-
 class _EventLister:
     """A converter from messages to the entries that match a filter."""
 
@@ -176,15 +79,15 @@ class _EventLister:
         self, reader: StateReader, wanted: EventFilter, identities: Mapping[Stream, str]
     ) -> None:
         self.formatter = LogFormatter()
+        self.wanted = wanted
         self._reader = reader
-        self._wanted = wanted
         self._identities = identities
         self._log_id = compute_log_id(identities)
 
     def list_entries(self, stored: StoredMessage, ends: StreamPositions) -> list[LogEntry]:
         """Return the matching events of a message, with which the output reaches `ends`."""
         lines = enumerate(self.formatter.format_message(stored))
-        matching = {index: line for index, line in lines if self._wanted.matches(line)}
+        matching = {index: line for index, line in lines if self.wanted.matches(line)}
         message_id = compute_message_id(stored) if matching else ""
         entries = []
         for index, line in matching.items():
@@ -200,6 +103,22 @@ class _EventLister:
             )
             entries.append(entry)
         return entries
+
+    def list_excerpt(self, excerpt: PodExcerpt, ends: StreamPositions) -> list[LogEntry]:
+        """Return the entries of the pods in an excerpt of a log that ends at `ends`."""
+        self.formatter = excerpt.create_formatter()
+        self.wanted = msgspec.structs.replace(self.wanted, pod=excerpt.pods[0].key)
+        # In the other stream, a position is just before the next message of the excerpt. Resuming
+        # then does not read the messages in between, which may have been trimmed meanwhile.
+        positions = []
+        for stored in reversed(excerpt.messages):
+            stream = Stream.of(stored.subject)
+            positions.append(ends.move_to(stream, stored.sequence))
+            ends = ends.move_to(stream, stored.sequence - 1)
+        uids = {"", *(pod.uid for pod in excerpt.pods)}
+        pairs = zip(excerpt.messages, reversed(positions), strict=True)
+        entries = (entry for pair in pairs for entry in self.list_entries(*pair))
+        return [entry for entry in entries if entry.line.uid in uids]
 
     async def read_forward(
         self,
@@ -236,22 +155,35 @@ class _EventLister:
         return entries[:count][::-1]
 
 
-async def read_events(
-    reader: StateReader,
-    *,
-    cluster: str,
-    namespace: str = "",
-    pod: str,
-    since: str,
-    after: str = "",
-    until: str = "",
-    tail: int | None = None,
-    routine: bool = True,
-    follow: bool,
-) -> AsyncGenerator[LogEntry, None]:
+class EventQuery(msgspec.Struct, frozen=True, kw_only=True):
+    """The arguments of `History.events`."""
+
+    cluster: str
+    namespace: str
+    pod: str | NameArgument
+    since: str
+    after: str
+    until: str
+    tail: int | None
+    routine: bool
+    follow: bool
+    whole_log: bool
+
+    def validate(self) -> None:
+        """Raise `BadSettings` if the arguments contradict each other."""
+        if self.until and self.follow:
+            raise BadSettings("--until cannot be combined with --follow or --watch: leave out one")
+        if self.after and (self.since or self.tail is not None):
+            raise BadSettings(
+                "--after cannot be combined with --since or --tail, because they would skip "
+                "events: leave out one"
+            )
+
+
+async def read_events(reader: StateReader, query: EventQuery) -> AsyncGenerator[LogEntry, None]:
     """Yield the matching events of both streams, oldest first. See `History.events`."""
-    check_event_options(since=since, after=after, until=until, tail=tail, follow=follow)
-    resumed = parse_event_position(after) if after else None
+    query.validate()
+    resumed = parse_event_position(query.after) if query.after else None
     log = reader.log
     # DECISIONS comes first for the same reason as in `StreamPositions.from_log`.
     infos = {stream: await log.info(stream) for stream in (Stream.DECISIONS, Stream.OBSERVATIONS)}
@@ -259,27 +191,53 @@ async def read_events(
     wanted = await build_event_filter(
         reader,
         ends,
-        cluster=cluster,
-        namespace=namespace,
-        pod=pod,
-        since=since,
-        routine=routine,
-        follow=follow,
+        cluster=query.cluster,
+        namespace=query.namespace,
+        pod=to_name_argument(query.pod) if query.pod else None,
+        since=query.since,
+        routine=query.routine,
+        follow=query.follow,
     )
     if resumed is not None:
         start = await find_resume_start(log, resumed, infos)
     else:
         start = wanted.since or await find_position_before(log, ends, wanted.since_ns)
-    if until:
-        ends = (await reader.locate_period(since, until))[1].ends
+    if query.until:
+        ends = (await reader.locate_period(query.since, query.until))[1].ends
     lister = _EventLister(reader, wanted, {stream: info.identity for stream, info in infos.items()})
-    if tail is not None:
-        for entry in await lister.read_tail(tail, start, ends):
-            yield entry
-        start = ends
-    messages = read_chronologically(log, ends, start=start, follow=follow)
+    older = await _read_from_end(reader, lister, query, start, ends)
+    for entry in older or ():
+        yield entry
+    start = start if older is None else ends
+    messages = read_chronologically(log, ends, start=start, follow=query.follow)
     async with aclosing(lister.read_forward(messages, start, ends)) as entries:
         async for entry in entries:
             line = entry.line
             if resumed is None or not resumed.includes(line.stream, line.sequence, entry.index):
                 yield entry
+
+
+async def _read_from_end(
+    reader: StateReader,
+    lister: _EventLister,
+    query: EventQuery,
+    start: StreamPositions,
+    ends: StreamPositions,
+) -> list[LogEntry] | None:
+    """Return the stored events of a pod or of the tail, or None if they must be read forward.
+
+    If the name of the pod is ambiguous, this also sets the lister's filter to the pod that exists.
+    """
+    if query.pod:
+        name = to_name_argument(query.pod)
+        moment = ResolvedPointInTime(ends=ends, time_ns=0, decided_ns=0)
+        if not (query.since or query.after):
+            excerpt = await read_excerpt_by_name(
+                reader, name, moment, whole_log=query.whole_log, follow=query.follow
+            )
+            entries = lister.list_excerpt(excerpt, ends) if excerpt else []
+            return entries if query.tail is None else entries[max(0, len(entries) - query.tail) :]
+        search = await start_pod_search(reader, name, cluster="", at=moment, whole_log=False)
+        if pods := await search.find_pods_for_filter(name, follow=query.follow):
+            lister.wanted = msgspec.structs.replace(lister.wanted, pod=pods[0].key)
+    return None if query.tail is None else await lister.read_tail(query.tail, start, ends)

@@ -6,7 +6,6 @@ and docs/reference/python-api.md describes it for users.
 
 from __future__ import annotations
 
-import sys
 from collections.abc import AsyncGenerator, Sequence
 
 from mcs.decisions.queue.selection import create_queue
@@ -25,14 +24,16 @@ from mcs.query.audit.export import ExportProgress, copy_log_to_archive
 from mcs.query.audit.verification import VerificationResult, verify_log
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cached_history import CachedHistory
-from mcs.query.events import LogEntry, parse_namespaced_pod_name, read_events
+from mcs.query.events import EventQuery, LogEntry, read_events
+from mcs.query.explain_by_name import explain_by_name, read_histories_by_name
 from mcs.query.forecasts import ForecastAccuracy, review_forecasts
 from mcs.query.listings.clusters import ClusterRow, list_clusters
 from mcs.query.listings.nodes import NodeFilter, NodeRow, list_nodes
 from mcs.query.listings.pods import PodFilter, PodRow, list_pods
 from mcs.query.playback import LogPlayer, prepare_log_player
-from mcs.query.pods.name_search import search_pod
-from mcs.query.pods.pod_history import PodHistory, read_pod_histories
+from mcs.query.pods.event_filter import to_name_argument
+from mcs.query.pods.name_search import start_pod_search
+from mcs.query.pods.pod_history import PodHistory
 from mcs.query.pods.pod_trace import read_pod_trace_spans
 from mcs.query.pods.references import NameArgument
 from mcs.query.progress import QueryProgress
@@ -152,13 +153,14 @@ class History:
         *,
         cluster: str = "",
         namespace: str = "",
-        pod: str = "",
+        pod: str | NameArgument = "",
         since: str = "",
         after: str = "",
         until: str = "",
         tail: int | None = None,
         routine: bool = True,
         follow: bool = False,
+        whole_log: bool = False,
     ) -> AsyncGenerator[LogEntry, None]:
         """Iterate over the events of both streams, oldest first (`mcs log --all`).
 
@@ -172,9 +174,9 @@ class History:
             tail: Only this many of the newest events.
             routine: Whether to include heartbeats and other routine events.
             follow: Whether to wait for new events after the last stored event.
+            whole_log: Whether to search the whole log for the events of `pod`.
         """
-        return read_events(
-            self._reader,
+        query = EventQuery(
             cluster=cluster,
             namespace=namespace,
             pod=pod,
@@ -184,7 +186,9 @@ class History:
             tail=tail,
             routine=routine,
             follow=follow,
+            whole_log=whole_log,
         )
+        return read_events(self._reader, query)
 
     async def replay(
         self, since: PointInTime = "", until: PointInTime = "", *, speed: float = 10.0
@@ -199,7 +203,13 @@ class History:
     # The following methods report on individual pods.
 
     async def explain(
-        self, pod: str | NameArgument, *, cluster: str = "", at: str = "", compare: PointInTime = ""
+        self,
+        pod: str | NameArgument,
+        *,
+        cluster: str = "",
+        at: str = "",
+        compare: PointInTime = "",
+        whole_log: bool = False,
     ) -> list[PodExplanation]:
         """Explain why a pod waits, or why it runs where it runs (`mcs why`).
 
@@ -208,15 +218,21 @@ class History:
             cluster: The pod's source cluster, if several clusters have such a pod.
             at: The point in time to explain.
             compare: An earlier point in time to compare with.
+            whole_log: Whether to include the parts of the answer that need old events.
 
         Raises:
             NotInLog: There is no such pod.
         """
-        earlier = await self.locate(compare) if compare else None
-        cached = await self.read_into_cache()
-        return await cached.explain(
-            pod, cluster=cluster, at=at, compare=earlier, with_forecast=True, with_evidence=True
+        pods = await explain_by_name(
+            self._reader,
+            to_name_argument(pod).without_workloads(),
+            cluster=cluster,
+            at=at,
+            compare=compare,
+            whole_log=whole_log,
         )
+        assert isinstance(pods, list), "the name of a pod cannot refer to a workload"
+        return pods
 
     async def find_pod(self, pod: NameArgument, *, cluster: str = "", at: str = "") -> PodKey:
         """Return the existing or deleted pod that a name on the command line refers to.
@@ -224,22 +240,38 @@ class History:
         Raises:
             NotInLog: There is no such pod.
         """
-        return await search_pod(self._reader, pod, cluster, at)
+        search = await start_pod_search(self._reader, pod, cluster=cluster, at=at, whole_log=False)
+        return (await search.find_pods(pod, at))[0].key
 
-    async def pod_history(self, pod: str, *, cluster: str = "", at: str = "") -> list[PodHistory]:
+    async def pod_history(
+        self, pod: str, *, cluster: str = "", at: str = "", whole_log: bool = False
+    ) -> list[PodHistory]:
         """Return the events and life cycle stages of each pod named `pod` (`mcs history`).
 
         Raises:
             NotInLog: There is no such pod.
         """
-        return await read_pod_histories(self._reader, parse_namespaced_pod_name(pod), cluster, at)
+        return await read_histories_by_name(
+            self._reader, to_name_argument(pod), cluster=cluster, at=at, whole_log=whole_log
+        )
 
     def spans(
-        self, *, pod: str = "", namespace: str = "", since: str = "", follow: bool = False
+        self,
+        *,
+        pod: str | NameArgument = "",
+        namespace: str = "",
+        since: str = "",
+        follow: bool = False,
+        whole_log: bool = False,
     ) -> AsyncGenerator[list[PodSpan], None]:
         """Iterate over batches of trace spans, one for each stage of a pod (`mcs trace`)."""
         return read_pod_trace_spans(
-            self._reader, pod=pod, namespace=namespace, since=since, follow=follow
+            self._reader,
+            pod=pod,
+            namespace=namespace,
+            since=since,
+            follow=follow,
+            whole_log=whole_log,
         )
 
     # The following methods run simulations.
@@ -344,13 +376,3 @@ class History:
             return CachedHistory(reader, LogCache(reader.log, reader.snapshots, self._fork))
         previous.cache.switch_log_connection(reader.log, reader.snapshots)
         return CachedHistory(reader, previous.cache)
-
-    async def read_into_cache(self) -> CachedHistory:
-        """Return a cached view that has read the whole log, for queries about deleted pods."""
-        # By default, the cache's index of messages drops its oldest entries when it is full, which
-        # could lose the events of the requested pod. `indexed=sys.maxsize` removes the size limit.
-        reader = self._reader
-        cache = LogCache(reader.log, reader.snapshots, self._fork, indexed=sys.maxsize)
-        cached = CachedHistory(reader, cache)
-        await cached.fill_cache()
-        return cached

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import Final, NamedTuple
 
 from mcs.errors import BadName
@@ -50,6 +51,18 @@ class PodNameIndex:
                 name = ProxyName(placement.source, placement.namespace, placement.name)
                 self.proxies.setdefault(placement.uid, name)
                 self._in_place[id] = placement.runs_locally
+
+    def copy_from(self, other: PodNameIndex, uids: Container[str] | None = None) -> None:
+        """Copy the names of the pods with these UIDs from another index, or else all its names."""
+
+        def is_wanted(uid: str) -> bool:
+            return uids is None or uid in uids
+
+        self.proxies |= {uid: name for uid, name in other.proxies.items() if is_wanted(uid)}
+        self._pods |= {key: name for key, name in other._pods.items() if is_wanted(key[1])}
+        for placement, is_local in other._in_place.items():
+            if is_wanted(split_placement_id_leniently(placement)[0]):
+                self._in_place[placement] = is_local
 
     def record_event(self, event: Observation | Decision, source: str = "") -> None:
         """Record the pod names in an event, where `source` is the cluster that observed it."""

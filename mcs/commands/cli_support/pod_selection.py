@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from mcs.commands.cli_support import name_completion
-from mcs.commands.cli_support.messages import print_warning
 from mcs.commands.cli_support.namespaces import (
     all_namespaces_option,
     namespace_option,
@@ -20,11 +19,16 @@ from mcs.commands.cli_support.options import (
     is_on_command_line,
     option_with_env_var,
 )
-from mcs.query.errors import NotInLog
 
 if TYPE_CHECKING:
-    from mcs.query.history import History
     from mcs.query.pods.references import NameArgument
+
+whole_log_option = option_with_env_var(
+    "--whole-log",
+    is_flag=True,
+    help="Search the whole event log for the pod's events and for earlier pods with its name, "
+    "which can take minutes. Without this option, a warning says what was left out.",
+)
 
 pod_filter_options: Callable[[F], F] = combine_options(
     click.argument("words", metavar="[POD]", nargs=-1, shell_complete=name_completion.pods),
@@ -39,6 +43,7 @@ pod_filter_options: Callable[[F], F] = combine_options(
         "kubeconfig's namespace if you name a pod, and otherwise all namespaces."
     ),
     all_namespaces_option,
+    whole_log_option,
 )
 
 
@@ -71,18 +76,3 @@ def parse_pod_filter(options: dict[str, Any]) -> tuple[NameArgument | None, str]
     if options["all_namespaces"]:
         raise click.UsageError("-A cannot be combined with the name of a pod: use -n NAMESPACE")
     return parse_pod(words or [pod], namespace), ""
-
-
-async def find_selected_pod(history: History, pod: NameArgument | None, *, follow: bool) -> str:
-    """Return the selected pod as `NAMESPACE/NAME`, or "" if no pod is selected.
-
-    If the log has no such pod, print a warning. A filter that matches nothing is not an error,
-    because the pod may be created later.
-    """
-    if pod is None:
-        return ""
-    try:
-        return str(await history.find_pod(pod))
-    except NotInLog as error:
-        print_warning(f"{error}\nWaiting for the pod to be created." if follow else str(error))
-        return str(pod.likeliest.key)

@@ -70,6 +70,7 @@ def history_to_json(history: PodHistory) -> dict[str, object]:
         "stages_s": {str(stage): seconds for stage, seconds in history.stages.items()},
         "total_s": history.total_s,
         "steps": [_step_to_json(step) for step in history.steps],
+        **({"left_out": history.left_out} if history.left_out else {}),
     }
 
 

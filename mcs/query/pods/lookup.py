@@ -48,15 +48,19 @@ def describe_missing_pod(known: Collection[ProxyName], key: PodKey, cluster: str
     problem = f"there is no elected pod {key}{where}"
     if not known:
         return f"{problem}; the log has no elected pods"
+    advice = ": check the name and the elect annotation, or run `mcs get pods`"
+    return problem + (suggest_pods(known, key, cluster) or advice)
+
+
+def suggest_pods(known: Collection[ProxyName], key: PodKey, cluster: str) -> str:
+    """Return the end of a sentence that names the `known` pods that the user may mean, if any."""
     same_name = [each for each in known if each.name == key.name]
     sources = sorted({each.cluster for each in same_name if each.namespace == key.namespace})
     if cluster and sources:
-        return f"{problem}, but a pod of that name was created in {' and '.join(sources)}"
+        return f", but a pod of that name was created in {' and '.join(sources)}"
     if namespaces := sorted({each.namespace for each in same_name} - {key.namespace}):
         options = " or ".join(f"-n {each}" for each in namespaces[:_MAX_SUGGESTIONS])
-        return f"{problem}, but another namespace has a pod of that name: use {options}"
+        return f", but another namespace has a pod of that name: use {options}"
     pods = sorted({f"{each.namespace}/{each.name}" for each in known})
     similar = difflib.get_close_matches(str(key), pods, n=_MAX_SUGGESTIONS)
-    if not similar:
-        return f"{problem}: check the name and the elect annotation, or run `mcs get pods`"
-    return f"{problem}; similar pod names: {', '.join(similar)}"
+    return f"; similar pod names: {', '.join(similar)}" if similar else ""

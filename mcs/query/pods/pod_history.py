@@ -10,11 +10,9 @@ times come from NATS.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
-from contextlib import aclosing
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from enum import StrEnum
-from typing import Final
 
 import msgspec
 
@@ -34,16 +32,10 @@ from mcs.events.observations import (
     ProxyGone,
     ProxyObserved,
 )
-from mcs.log.reader import read_chronologically
-from mcs.names import PodKey
-from mcs.query.pods.lookup import find_pod_uids_by_name
+from mcs.query.pods.excerpt import PodExcerpt
 from mcs.query.pods.shared_deferrals import SharedDeferralTracker, drop_superseded
-from mcs.query.progress import QueryProgress
-from mcs.query.reader import StateReader
-from mcs.text.log_lines import LogFormatter, LogLine
-from mcs.text.pod_names import PodNameIndex, ProxyName, split_placement_id_leniently
-
-_MESSAGES_PER_REPORT: Final = 1000
+from mcs.text.log_lines import LogLine
+from mcs.text.pod_names import ProxyName, split_placement_id_leniently
 
 
 class PodStage(StrEnum):
@@ -98,6 +90,7 @@ class PodHistory(msgspec.Struct, frozen=True, kw_only=True):
         until_ns: The Unix time up to which the log was read.
         skew_s: The seconds by which the creationTimestamp is later than the pod's first event. A
             value above 0 means that the API server's clock is ahead of the clock of NATS.
+        left_out: The parts of the log that were not read, and that may have further events.
     """
 
     pod: ProxyName
@@ -106,6 +99,7 @@ class PodHistory(msgspec.Struct, frozen=True, kw_only=True):
     stages: dict[PodStage, float]
     until_ns: int
     skew_s: float = 0.0
+    left_out: tuple[str, ...] = ()
 
     @property
     def attempts(self) -> int:
@@ -123,54 +117,19 @@ class PodHistory(msgspec.Struct, frozen=True, kw_only=True):
         return sum(self.stages.values())
 
 
-async def read_pod_histories(
-    reader: StateReader, key: PodKey, cluster: str, at: str
-) -> list[PodHistory]:
-    """Read the history up to the time `at` of each pod named `key`, oldest pod first.
-
-    Raises:
-        NotInLog: There is no such pod.
-    """
-    lines, names, until_ns = await _read_lines(reader, [key], at)
-    uids = find_pod_uids_by_name(names, key, cluster, at)
-    return [build_pod_history(uid, names.proxies[uid], lines, until_ns) for uid in uids]
-
-
-async def read_histories_by_uid(
-    reader: StateReader, pods: Mapping[str, PodKey], at: str
-) -> list[PodHistory]:
-    """Read the histories of the pods with these uids and names, up to the time `at`."""
-    lines, names, until_ns = await _read_lines(reader, pods.values(), at)
-    by_uid: dict[str, list[LogLine]] = {uid: [] for uid in pods}
-    for line in lines:
-        by_uid.get(line.uid, []).append(line)
-    return [build_pod_history(uid, names.proxies[uid], by_uid[uid], until_ns) for uid in pods]
-
-
-async def _read_lines(
-    reader: StateReader, keys: Collection[PodKey], at: str
-) -> tuple[list[LogLine], PodNameIndex, int]:
-    """Return the events of the pods with these names, all pod names, and the Unix time of `at`."""
-    moment, formatter = await reader.locate_point_in_time(at), LogFormatter()
-    formatter.names.record_state(await reader.load_initial_state())
-    lines: list[LogLine] = []
-    wanted, done = {(key.namespace, key.name) for key in keys}, 0
-    shared = SharedDeferralTracker(lambda line: line.proxy is not None and line.proxy[1:] in wanted)
-    async with aclosing(read_chronologically(reader.log, moment.ends)) as messages:
-        async for stored in messages:
-            # Some events contain only a pod's uid, and they can come before the event that contains
-            # the pod's name. Keep the events of pods whose name is still unknown, because the name
-            # might turn out to be the requested one.
-            lines += [
-                line
-                for original in formatter.format_message(stored)
-                for line in shared.expand(original)
-                if line.uid and (line.proxy is None or line.proxy[1:] in wanted)
-            ]
-            done += 1
-            if done % _MESSAGES_PER_REPORT == 0:
-                reader.on_progress(QueryProgress("reading", done, moment.ends.total_messages))
-    return lines, formatter.names, moment.time_ns
+def build_pod_histories(excerpt: PodExcerpt, until_ns: int) -> list[PodHistory]:
+    """Build the history of each pod in an excerpt that ends at a Unix time, oldest pod first."""
+    formatter = excerpt.create_formatter()
+    by_uid: dict[str, list[LogLine]] = {pod.uid: [] for pod in excerpt.pods}
+    shared = SharedDeferralTracker(lambda line: line.uid in by_uid)
+    for stored in excerpt.messages:
+        for original in formatter.format_message(stored):
+            for line in shared.expand(original):
+                by_uid.get(line.uid, []).append(line)
+    histories = [
+        build_pod_history(pod.uid, pod.name, by_uid[pod.uid], until_ns) for pod in excerpt.pods
+    ]
+    return [msgspec.structs.replace(each, left_out=excerpt.left_out) for each in histories]
 
 
 def build_pod_history(

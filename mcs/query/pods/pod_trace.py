@@ -22,12 +22,16 @@ from collections.abc import AsyncGenerator, Container
 from contextlib import aclosing
 from typing import Final
 
+import msgspec
+
 from mcs.events.decisions import PodPlaced
 from mcs.events.observations import DelegateObserved, DelegateRejected, Phase, ProxyObserved
-from mcs.log.reader import StreamPositions, read_chronologically
+from mcs.log.reader import read_chronologically
 from mcs.names import format_placement_id
-from mcs.query.events import build_event_filter
+from mcs.query.pods.event_filter import build_event_filter, to_name_argument
+from mcs.query.pods.excerpt import read_excerpt_by_name
 from mcs.query.pods.pod_history import PodStage, PodStageTracker, get_pod_creation_time_ns
+from mcs.query.pods.references import NameArgument
 from mcs.query.pods.shared_deferrals import SharedDeferralTracker, is_superseded
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
@@ -53,24 +57,42 @@ _MAX_EVENTS: Final = 32
 
 
 async def read_pod_trace_spans(
-    reader: StateReader, *, pod: str, since: str, follow: bool, namespace: str = ""
+    reader: StateReader,
+    *,
+    pod: str | NameArgument,
+    since: str,
+    follow: bool,
+    namespace: str = "",
+    whole_log: bool = False,
 ) -> AsyncGenerator[list[PodSpan], None]:
     """Yield batches of the trace spans that ended at or after the time `since`.
 
     A batch is only yielded when a message arrives. That causes no long delay, because the active
     scheduler appends a message every few seconds.
     """
-    ends = await StreamPositions.from_log(reader.log)
+    name = to_name_argument(pod) if pod else None
+    moment = await reader.locate_point_in_time()
+    ends = moment.ends
     wanted = await build_event_filter(
-        reader, ends, pod=pod, namespace=namespace, since=since, follow=follow
+        reader, ends, pod=name, namespace=namespace, since=since, follow=follow
     )
-    formatter, traces = (
-        LogFormatter(),
-        PodSpanBuilder((await reader.load_initial_state()).backlog.proxies),
-    )
+    formatter = LogFormatter()
+    traces = PodSpanBuilder((await reader.load_initial_state()).backlog.proxies)
     batch: list[PodSpan] = []
+    if name and (
+        excerpt := await read_excerpt_by_name(
+            reader, name, moment, whole_log=whole_log, follow=follow
+        )
+    ):
+        formatter = excerpt.create_formatter()
+        wanted = msgspec.structs.replace(wanted, pod=excerpt.pods[0].key)
+        uids = {each.uid for each in excerpt.pods}
+        lines = (line for stored in excerpt.messages for line in formatter.format_message(stored))
+        spans = (span for line in lines if line.uid in uids for span in traces.apply(line))
+        batch = [span for span in spans if span.ended_ns >= wanted.since_ns]
     yielded_s = reader.clock.monotonic()
-    async with aclosing(read_chronologically(reader.log, ends, follow=follow)) as messages:
+    messages = read_chronologically(reader.log, ends, start=ends if name else None, follow=follow)
+    async with aclosing(messages):
         async for stored in messages:
             for line in filter(wanted.matches_pod, formatter.format_message(stored)):
                 batch += [span for span in traces.apply(line) if span.ended_ns >= wanted.since_ns]

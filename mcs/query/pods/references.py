@@ -75,6 +75,12 @@ class NameArgument(msgspec.Struct, frozen=True, kw_only=True):
         """The pods that the argument could refer to, leaving out the workloads."""
         return tuple(each.key for each in self.meanings if not each.kind)
 
+    def without_workloads(self) -> NameArgument:
+        """Return the argument with only the meanings that are pods, of which there must be one."""
+        pods = tuple(each for each in self.meanings if not each.kind)
+        likeliest = self.likeliest if self.likeliest in pods else pods[0]
+        return NameArgument(meanings=pods, likeliest=likeliest)
+
 
 def parse_name_argument(
     words: Sequence[str], namespace: str = "", *, default_namespace: str = "default"
@@ -117,14 +123,12 @@ def parse_pod_argument(
         BadName: The words are invalid, or can only mean a workload.
     """
     argument = parse_name_argument(words, namespace, default_namespace=default_namespace)
-    pods = tuple(each for each in argument.meanings if not each.kind)
-    if not pods:
+    if not argument.pods:
         raise BadName(
             f"{' '.join(words)!r} is not a pod in namespace {argument.likeliest.namespace}: use "
             "NAME -n NAMESPACE or NAMESPACE/NAME. `mcs get pods` lists the pods."
         )
-    likeliest = argument.likeliest if argument.likeliest in pods else pods[0]
-    return NameArgument(meanings=pods, likeliest=likeliest)
+    return argument.without_workloads()
 
 
 def is_common_kind(word: str) -> bool:

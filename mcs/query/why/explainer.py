@@ -1,20 +1,24 @@
-"""Explains a pod's placement, using the log cache to read only the relevant messages."""
+"""Explains a pod's placement, reading only the relevant messages."""
 
 from __future__ import annotations
 
+import asyncio
 import math
-from collections.abc import Iterable, Sequence
+from abc import ABC, abstractmethod
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Sequence
 from functools import cache
-from heapq import merge
 
 import msgspec
 
+from mcs.decisions.placement.verdict_basis import Fact
 from mcs.events.decisions import PodDeferred
 from mcs.log.points_in_time import ResolvedPointInTime, read_decision_frame
-from mcs.log.reader import StreamPositions, get_chronological_key, read_timestamp_ns
+from mcs.log.reader import StreamPositions, merge_chronologically, read_timestamp_ns
 from mcs.names import PodKey
 from mcs.planning.forecast import forecast
 from mcs.ports import EventLog, StoredMessage, Stream
+from mcs.projections.state import State
 from mcs.query.cache.fact_sources import VerdictEvidenceIndex, get_facts_changed_by_line
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.pods.lookup import find_pod_uids_by_name
@@ -53,11 +57,13 @@ class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
         explanation: The pod's events, its state, and each cluster's verdict.
         evidence: The events on which the verdicts are based.
         comparison: The changes since an earlier point in time, if they were requested.
+        left_out: The parts of the answer that were left out, because they need the whole log.
     """
 
     explanation: ProxyExplanation
     evidence: VerdictEvidence
     comparison: PodFitComparison | None = None
+    left_out: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, object]:
         """Return the data that `mcs why --json` prints."""
@@ -65,21 +71,20 @@ class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
         if self.comparison is not None:
             since, clusters = format_iso_time(self.comparison.since_ns), self.comparison.clusters
             data["compared"] = {"time": since, "clusters": clusters}
+        if self.left_out:
+            data["left_out"] = self.left_out
         return data
 
 
-class PodExplainer:
+class Explainer(ABC):
     """The implementation of one `mcs why` request. Create a new instance for each request."""
 
-    def __init__(
-        self, log: EventLog, cache: LogCache, moment: ResolvedPointInTime, at: str = ""
-    ) -> None:
+    def __init__(self, log: EventLog, moment: ResolvedPointInTime, at: str) -> None:
         """Prepare to explain pods at a point in time.
 
         `at` is that point in time as the user wrote it, or an empty string for the present.
         """
         self._log = log
-        self._cache = cache
         self._moment = moment
         self._at = at
         self._formatter = LogFormatter()
@@ -113,6 +118,7 @@ class PodExplainer:
                 explanation=each,
                 evidence=evidence,
                 comparison=None if compare is None else await self._compare(compare, each.uid),
+                left_out=self._list_left_out(),
             )
             for each in explanations
         ]
@@ -128,7 +134,7 @@ class PodExplainer:
         for builder in builders:
             if builder.decisions:
                 await self._replay_last_decision(builder)
-        state = await self._cache.at(self._moment.ends) if self._at else self._cache.state
+        state = await self._load_state()
         names.record_state(state)
         waiting = [
             uid for uid in uids if with_forecast and state.backlog.queue.get_equivalence_class(uid)
@@ -152,8 +158,7 @@ class PodExplainer:
         """Read since when the nodes are reserved for a pod or for its gang."""
         if (own := explanation.reservations.own) is None:
             return explanation
-        messages = await self._read(self._find_messages([own.uid]))
-        lines = [line for stored in messages for line in self._formatter.format_message(stored)]
+        lines = await self._read_reservation_events(own.uid)
         replace = msgspec.structs.replace
         reservations = replace(explanation.reservations, own=add_start_times(own, lines))
         # The answer was built from the state alone, so its sentences lack the times.
@@ -166,10 +171,118 @@ class PodExplainer:
         answer = replace(explanation.answer, details=details)
         return replace(explanation, answer=answer, reservations=reservations)
 
+    async def _replay_last_decision(self, builder: ProxyExplanationBuilder) -> None:
+        """Recompute the clusters' verdicts that led to the last decision about the pod."""
+        last = max(builder.decisions)
+        frame = await read_decision_frame(self._log, last)
+        first = last - frame.index
+        state = await self._load_state(StreamPositions(first - 1, frame.based_on))
+        builder.record_verdicts(state, frame)
+        # The explanation of a verdict can mention other pods, and bookings that were made
+        # earlier in the same cycle. Collect the names of those pods from the state. Then read the
+        # cycle's frames to find the decisions that made those bookings.
+        self._formatter.names.record_state(state)
+        sequences = range(first, first + frame.count)
+        cycle = await asyncio.gather(*(self._log.get(Stream.DECISIONS, each) for each in sequences))
+        for line in self._format(filter(None, cycle)):
+            self._sources.add(line)
+
+    async def _read_evidence(self, explanations: list[ProxyExplanation]) -> VerdictEvidence:
+        """Read the events on which the verdicts are based."""
+        wanted = defaultdict[StreamPositions, set[Fact]](set)
+        for explanation in explanations:
+            for verdicts in filter(None, (explanation.last_decision, explanation.now)):
+                for row in verdicts.verdicts:
+                    wanted[verdicts.position].update(row.basis.facts)
+        evidence = {}
+        for position, facts in wanted.items():
+            changes = await self._find_last_changes(facts, position)
+            for line in self._format(merge_chronologically(changes.values())):
+                for fact in get_facts_changed_by_line(line):
+                    if fact in changes and changes[fact].sequence == line.sequence:
+                        evidence[fact, position] = line
+        return evidence
+
+    async def _compare(self, earlier: ResolvedPointInTime, uid: str) -> PodFitComparison:
+        """Find out what has changed for a pod in each cluster since an earlier point in time."""
+        ends = self._moment.ends
+        proxy = (await self._load_state(ends)).backlog.proxies.get(uid)
+        if proxy is None:
+            return PodFitComparison(since_ns=earlier.time_ns, clusters=[])
+        proxy = msgspec.structs.replace(proxy, backoff={})
+        # Loading a state can modify the state that was returned last, so finish using the earlier
+        # state before requesting the later one.
+        before = find_placement_options(await self._load_state(earlier.ends), proxy)
+        clusters = compare_placement_options(before, await self._load_state(ends), proxy)
+        decisions = {holder.decision for row in clusters for holder in row.holders}
+        times = {
+            each: await read_timestamp_ns(self._log, Stream.DECISIONS, each) for each in decisions
+        }
+        return PodFitComparison(
+            since_ns=earlier.time_ns, clusters=add_decision_times(clusters, times)
+        )
+
+    def _format(self, messages: Iterable[StoredMessage]) -> list[LogLine]:
+        return [line for stored in messages for line in self._formatter.format_message(stored)]
+
+    def _list_left_out(self) -> tuple[str, ...]:
+        """Describe each part of the answer that needs an unread part of the log."""
+        return ()
+
+    @abstractmethod
+    async def _load_state(self, position: StreamPositions | None = None) -> State:
+        """Return the state at a position, or else at the time that is explained.
+
+        A later call can modify the returned state.
+        """
+
+    @abstractmethod
+    async def _read_pod_events(
+        self, pod: PodKey | NameArgument, cluster: str, /
+    ) -> tuple[list[str], list[LogLine]]:
+        """Return the uids of the pods with a name, and the events of all messages about them."""
+
+    @abstractmethod
+    async def _read_reservation_events(self, uid: str, /) -> list[LogLine]:
+        """Return events that include the reservations of the pod with this uid."""
+
+    @abstractmethod
+    async def _find_last_changes(
+        self, facts: Collection[Fact], position: StreamPositions
+    ) -> dict[Fact, StoredMessage]:
+        """Return the last message up to a position that changed each fact, if there is one."""
+
+
+class PodExplainer(Explainer):
+    """An explainer that finds the relevant messages and states in the log cache."""
+
+    def __init__(
+        self, log: EventLog, cache: LogCache, moment: ResolvedPointInTime, at: str = ""
+    ) -> None:
+        super().__init__(log, moment, at)
+        self._cache = cache
+
+    async def _load_state(self, position: StreamPositions | None = None) -> State:
+        if position is None and not self._at:
+            return self._cache.state
+        return await self._cache.at(position or self._moment.ends)
+
+    async def _read_reservation_events(self, uid: str) -> list[LogLine]:
+        return self._format(await self._read(self._find_messages([uid])))
+
+    async def _find_last_changes(
+        self, facts: Collection[Fact], position: StreamPositions
+    ) -> dict[Fact, StoredMessage]:
+        found = {}
+        for fact in facts:
+            message = self._cache.find_last_change(fact, position)
+            if message is not None and (stored := await self._log.get(*message)) is not None:
+                found[fact] = stored
+        return found
+
     async def _read_pod_events(
         self, pod: PodKey | NameArgument, cluster: str
     ) -> tuple[list[str], list[LogLine]]:
-        """Return the uids of the pods with a name, and the events of all messages about them."""
         # The cache indexes the events of delegates by pod uid and not by pod name. First read the
         # messages that contain the pod's name, to find the uids of the pods with that name.
         keys = (pod,) if isinstance(pod, PodKey) else pod.pods
@@ -198,10 +311,7 @@ class PodExplainer:
             self._formatter.format_message(stored)
         messages = await self._read([*by_name, *self._find_messages(uids)])
         updates = await self._read_class_updates([line for line in lines if line.uid in uids])
-        messages = _sort_chronologically([*messages, *updates])
-        return uids, [
-            line for stored in messages for line in self._formatter.format_message(stored)
-        ]
+        return uids, self._format(merge_chronologically([*messages, *updates]))
 
     async def _read_class_updates(self, lines: Sequence[LogLine]) -> list[StoredMessage]:
         """Read the deferrals that changed why these pods waited, even if they name other pods."""
@@ -222,59 +332,6 @@ class PodExplainer:
                 until_ns[line.uid] = line.time_ns
         return updates
 
-    async def _replay_last_decision(self, builder: ProxyExplanationBuilder) -> None:
-        """Recompute the clusters' verdicts that led to the last decision about the pod."""
-        last = max(builder.decisions)
-        frame = await read_decision_frame(self._log, last)
-        first = last - frame.index
-        state = await self._cache.at(StreamPositions(first - 1, frame.based_on))
-        builder.record_verdicts(state, frame)
-        # The explanation of a verdict can mention other pods, and bookings that were made
-        # earlier in the same cycle. Collect the names of those pods from the state. Then read the
-        # cycle's frames to find the decisions that made those bookings.
-        self._formatter.names.record_state(state)
-        for sequence in range(first, first + frame.count):
-            stored = await self._log.get(Stream.DECISIONS, sequence)
-            for line in self._formatter.format_message(stored) if stored is not None else ():
-                self._sources.add(line)
-
-    async def _read_evidence(self, explanations: list[ProxyExplanation]) -> VerdictEvidence:
-        """Read the events on which the verdicts are based."""
-        wanted = {
-            (fact, verdicts.position): message
-            for explanation in explanations
-            for verdicts in (explanation.last_decision, explanation.now)
-            if verdicts is not None
-            for row in verdicts.verdicts
-            for fact in row.basis.facts
-            if (message := self._cache.find_last_change(fact, verdicts.position)) is not None
-        }
-        evidence = {}
-        for (fact, position), message in wanted.items():
-            stored = await self._log.get(message.stream, message.sequence)
-            for line in self._formatter.format_message(stored) if stored is not None else ():
-                if fact in get_facts_changed_by_line(line):
-                    evidence[fact, position] = line
-        return evidence
-
-    async def _compare(self, earlier: ResolvedPointInTime, uid: str) -> PodFitComparison:
-        """Find out what has changed for a pod in each cluster since an earlier point in time."""
-        proxy = (await self._cache.at(self._moment.ends)).backlog.proxies.get(uid)
-        if proxy is None:
-            return PodFitComparison(since_ns=earlier.time_ns, clusters=[])
-        proxy = msgspec.structs.replace(proxy, backoff={})
-        # The cache can reuse and modify the state that it returned last, so finish using the
-        # earlier state before requesting the later one.
-        before = find_placement_options(await self._cache.at(earlier.ends), proxy)
-        clusters = compare_placement_options(before, await self._cache.at(self._moment.ends), proxy)
-        decisions = {holder.decision for row in clusters for holder in row.holders}
-        times = {
-            each: await read_timestamp_ns(self._log, Stream.DECISIONS, each) for each in decisions
-        }
-        return PodFitComparison(
-            since_ns=earlier.time_ns, clusters=add_decision_times(clusters, times)
-        )
-
     def _find_messages(self, keys: Iterable[str]) -> list[tuple[Stream, int]]:
         return [message for key in keys for message in self._cache.find_messages(key)]
 
@@ -286,12 +343,4 @@ class PodExplainer:
                 stored = await self._log.get(stream, sequence)
                 if stored is not None:
                     found.append(stored)
-        return _sort_chronologically(found)
-
-
-def _sort_chronologically(messages: Iterable[StoredMessage]) -> list[StoredMessage]:
-    """Merge the messages of both streams, and drop duplicates."""
-    by_stream: dict[Stream, dict[int, StoredMessage]] = {stream: {} for stream in Stream}
-    for stored in sorted(messages, key=lambda each: each.sequence):
-        by_stream[Stream.of(stored.subject)][stored.sequence] = stored
-    return list(merge(*(each.values() for each in by_stream.values()), key=get_chronological_key))
+        return merge_chronologically(found)

@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from shlex import quote
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 import msgspec
 
@@ -21,10 +21,9 @@ from mcs.events.observations import (
     ProxyObserved,
 )
 from mcs.log.points_in_time import ResolvedPointInTime
-from mcs.ports import EventLog, Stream
+from mcs.ports import StoredMessage, Stream
 from mcs.projections.run_history import parse_timestamp
 from mcs.projections.state import State
-from mcs.query.cache.log_cache import LogCache
 from mcs.query.cache.message_index import build_workload_key
 from mcs.query.listings.pods import DELETED, PodStatus
 from mcs.query.listings.workloads import belongs_to_workload
@@ -38,7 +37,7 @@ from mcs.text.reservations import shorten_iso_time
 
 MAX_PODS: Final = 300
 """The maximum number of pods to read for a run. Each pod takes several requests to NATS."""
-_MAX_GAP_NS: Final = 60 * SECOND_NS
+MAX_GAP_NS: Final = 60 * SECOND_NS
 """The longest gap between the pods of one run, such as between two steps of a workflow."""
 
 
@@ -59,10 +58,26 @@ class DeletedPod(NamedTuple):
     last_ns: int
 
 
-class LastRunFinder:
-    """Searches the index of a log cache for the last run before a point in time."""
+class MessageStore(Protocol):
+    """The log, or a part of it."""
 
-    def __init__(self, log: EventLog, cache: LogCache, moment: ResolvedPointInTime) -> None:
+    async def get(self, stream: Stream, sequence: int) -> StoredMessage | None:
+        """Return a message, or None if it is missing."""
+
+
+class MessageFinder(Protocol):
+    """An index of messages with the keys of `MessageIndex`."""
+
+    def find_messages(self, key: str) -> list[tuple[Stream, int]]:
+        """Return the stream and the sequence of each message that is indexed under `key`."""
+
+
+class LastRunFinder:
+    """Searches an index of messages for the last run before a point in time."""
+
+    def __init__(
+        self, log: MessageStore, cache: MessageFinder, moment: ResolvedPointInTime
+    ) -> None:
         self._log, self._cache, self._moment = log, cache, moment
         self._formatter = LogFormatter()
         self._lines: dict[tuple[Stream, int], list[LogLine]] = {}
@@ -168,7 +183,7 @@ def _is_same_run(pod: DeletedPod, run: Sequence[DeletedPod], reference: PodOrWor
     if own.source != newest.source or (is_scheduled and own.workload != newest.workload):
         return False
     # A Job keeps its finished pods, so a gap between pods means that the Job was recreated.
-    gap_ns = 0 if own.workload.startswith("Job/") else _MAX_GAP_NS
+    gap_ns = 0 if own.workload.startswith("Job/") else MAX_GAP_NS
     return is_scheduled or pod.last_ns + gap_ns >= min(each.first_ns for each in run)
 
 

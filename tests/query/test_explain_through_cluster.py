@@ -5,7 +5,7 @@ import pytest
 from mcs.errors import Forbidden
 from mcs.events.groups import Group
 from mcs.query.errors import NotInLog
-from mcs.query.explain_by_name import explain_through_cluster
+from mcs.query.explain_through_cluster import explain_through_cluster
 from mcs.query.pods.references import parse_name_argument
 from mcs.query.scoped.answers import QueryScope
 from mcs.query.scoped.client import ScopedQueryClient
