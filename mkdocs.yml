@@ -83,6 +83,7 @@ nav:
   - Observability:
       - observability/inspect.md
       - observability/web-ui.md
+      - observability/auditing.md
       - observability/usage.md
       - observability/metrics-and-alerts.md
       - observability/capacity-planning.md

@@ -56,13 +56,30 @@ async def _has_account(log: JetStream, member: NatsMember) -> bool:
     # holds the event log have no permission to send that request, so skip the check for them.
     if member.account == LOG_ACCOUNT:
         return True
+    return await _fetch_account(log) in {member.account, member.shared_account}
+
+
+async def has_outdated_account(log: JetStream, credentials: NatsCredentials) -> bool:
+    """Return whether the NATS server has the accounts of an earlier version of mcs.
+
+    The result is False unless the credentials belong to an operator or an auditor.
+    """
+    member = read_nats_user_from_certificate(credentials.tls_cert)
+    if member is None or member.account == LOG_ACCOUNT:
+        return False
+    return await _fetch_account(log) == member.shared_account
+
+
+async def _fetch_account(log: JetStream) -> str:
+    """Return the NATS account of a connection, or "" if the server does not report it.
+
+    A NATS server that mcs configured always reports the account.
+    """
     try:
         reply = await log.connection.request(_WHO_AM_I, timeout_s=_TIMEOUT_S)
-        return bool(msgspec.json.decode(reply.data)["data"]["account"] == member.account)
+        return str(msgspec.json.decode(reply.data)["data"]["account"])
     except (LogError, msgspec.DecodeError, KeyError):
-        # A NATS server that mcs configured would have returned the user's account. This server did
-        # not, so assume that it does not have the mcs accounts.
-        return False
+        return ""
 
 
 def _suggest_remedy(directory: Path, needed: NatsMember) -> str:

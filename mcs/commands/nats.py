@@ -147,6 +147,8 @@ def renew(*, nats_dir: str) -> None:
 
     Cluster certificates from early versions of mcs do not support TLS between relays. The command
     replaces those certificates too.
+
+    The command also upgrades the NATS configuration and the streams of an earlier version of mcs.
     """
     folder = open_existing_credentials_folder(nats_dir)
     if folder.list_clusters_without_relay_tls():

@@ -39,19 +39,23 @@ def streams() -> None:
 )
 @nats_options
 @option_with_env_var(
-    "--replicas", type=click.IntRange(1, 5), default=1, help="Number of replicas of each stream."
+    "--replicas",
+    type=click.IntRange(1, 5),
+    help="Number of replicas of each stream. By default, an existing stream keeps its number, and "
+    "a new stream gets one replica.",
 )
 @option_with_env_var(
     "--change",
     is_flag=True,
     help="Correct the settings of existing streams, unless that could lose data.",
 )
-def apply(*, replicas: int, change: bool, **options: Any) -> None:
+def apply(*, replicas: int | None, change: bool, **options: Any) -> None:
     """Set up NATS to store the event log.
 
     The command creates the streams OBSERVATIONS and DECISIONS, and a store for snapshots of the
     scheduler's state. If the streams already exist, the command compares their settings with those
-    that mcs requires. It never deletes anything.
+    that mcs requires. It upgrades streams that an earlier version of mcs created, and never
+    deletes anything.
     """
     applied = asyncio.run(_apply(pop_log_source(options, "admin"), replicas, change=change))
     click.echo(f"nats-server {applied.server_version}")
@@ -61,7 +65,7 @@ def apply(*, replicas: int, change: bool, **options: Any) -> None:
         raise click.exceptions.Exit(EXIT_STREAM_DIFFERS)
 
 
-async def _apply(source: Any, replicas: int, *, change: bool) -> JetStreamSetupReport:
+async def _apply(source: Any, replicas: int | None, *, change: bool) -> JetStreamSetupReport:
     async with open_nats(source, name="mcs streams") as log:
         return await create_or_validate_streams(log, replicas=replicas, change=change)
 

@@ -1,8 +1,8 @@
 """The nats-server accounts, which define the subjects that each NATS user may read and write.
 
-The streams are in the account LOG, to which only schedulers and administrators log in. Each cluster
-has its own account, all operators share one account, and all auditors share another. These accounts
-reach the log only through service imports of the subjects in `list_publish_subjects`.
+The streams are in the account LOG, to which only schedulers and administrators log in. Every other
+member has its own account, which reaches the log only through imports. Operators and auditors are
+called *readers* here. LOG forwards each stored decision to the account of every reader.
 
 Requests between clusters pass through the account REQUESTS. A cluster can send requests only under
 its own name, and receives only the requests that are addressed to it (decision 0029).
@@ -16,10 +16,16 @@ import hashlib
 import json
 from collections.abc import Iterable
 from enum import StrEnum
-from typing import Final, cast
+from typing import Final
 
 import msgspec
 
+from mcs.deployment.nats_consumer_owners import (
+    REMOVE_OWNER_PREFIX,
+    build_owner_exports,
+    build_owner_mappings,
+    list_owner_imports,
+)
 from mcs.events import subjects
 from mcs.kubernetes.json_data import Json
 from mcs.names import parse_cluster_name
@@ -32,14 +38,17 @@ STATISTICS_SUBJECT: Final = "$SYS.REQ.SERVER.PING.STATSZ"
 """The subject on which operators request the storage use and load of each server."""
 
 _API: Final = "$JS.API"
+# Every account must import this subject. Without that import, nats-server adds its own JetStream
+# API to the account, and every request gets two responses.
+_ACCOUNT_INFO: Final = f"{_API}.INFO"
 _STREAMS: Final = ("OBSERVATIONS", "DECISIONS")
 _SNAPSHOTS: Final = "OBJ_mcs-snapshots"
 _EVERY_STREAM: Final = (*_STREAMS, _SNAPSHOTS)
 MAX_PAYLOAD: Final = 1024 * 1024
 MAX_CONNECTIONS: Final = 16
 """The connection limit of a cluster's account. Each agent process has one connection."""
-MAX_SHARED_ACCOUNT_CONNECTIONS: Final = 256
-"""The connection limit of the operators' and the auditors' account. A command uses one."""
+MAX_READER_CONNECTIONS: Final = 256
+"""The connection limit of an operator's or an auditor's account. A command uses one."""
 MAX_SUBSCRIPTIONS: Final = 1024
 """The subscription limit of an account. An agent has about twenty subscriptions."""
 _LIMITS: Final[Json] = {
@@ -49,6 +58,16 @@ _LIMITS: Final[Json] = {
     "max_leafnodes": 0,
 }
 """Limits for the member accounts other than LOG, so that no member can exhaust the server."""
+
+INBOX_PREFIX: Final = "_INBOX.mcs"
+"""The prefix of the subjects on which mcs receives responses. It keeps them out of `_INBOXES`."""
+_INBOXES: Final = "_INBOX.*"
+"""The subjects to which other NATS clients have their push consumers deliver by default.
+
+Every reader can subscribe to all of these subjects in the account LOG.
+"""
+_PRIVATE_DELIVERY: Final = "mcs.deliver"
+"""The prefix of the subjects to which a push consumer delivers for a single reader."""
 
 CONSUMER_PREFIX: Final = "mcs-"
 """The prefix of the consumer names that clusters may use.
@@ -122,7 +141,12 @@ class NatsMember(msgspec.Struct, frozen=True, order=True):
             case NatsRole.SCHEDULER | NatsRole.ADMIN:
                 return LOG_ACCOUNT
             case NatsRole.OPERATOR | NatsRole.AUDITOR:
-                return f"{self.role.upper()}S"
+                return f"{self.role.upper()}_{self.name}"
+
+    @property
+    def shared_account(self) -> str:
+        """The account that all readers of this role share on a server with an old configuration."""
+        return f"{self.role.upper()}S"
 
 
 def parse_nats_member(user: str) -> NatsMember | None:
@@ -186,41 +210,28 @@ def build_nats_accounts(members: Iterable[NatsMember]) -> Json:
     clusters = [
         parse_cluster_name(each.name) for each in sorted_members if each.role is NatsRole.CLUSTER
     ]
-    requests = subjects.build_request_subject("*", "*", "*")
+    readers = [
+        each for each in sorted_members if each.role in {NatsRole.OPERATOR, NatsRole.AUDITOR}
+    ]
     by_name: dict[str, Json] = {
         LOG_ACCOUNT: {
             "jetstream": "enabled",
             "users": [],
             "exports": _build_log_exports(),
-            "mappings": _RESTORE_CONSUMER_NAME,
+            "mappings": _RESTORE_CONSUMER_NAME | REMOVE_OWNER_PREFIX,
             "imports": [
                 _build_import(
                     REQUESTS_ACCOUNT, subjects.build_request_subject("*", subjects.SCHEDULER, "*")
                 ),
                 _build_import(SYSTEM_ACCOUNT, RELOAD_SUBJECT),
+                *map(_build_decision_forwarding, readers),
             ],
         },
         SYSTEM_ACCOUNT: {"exports": _build_system_exports()},
-        REQUESTS_ACCOUNT: {
-            "exports": [{"service": requests}],
-            "mappings": {
-                requests: subjects.to_incoming_request_subject(
-                    subjects.build_request_subject("$1", "$2", "$3")
-                )
-            },
-            "imports": [
-                _build_import(LOG_ACCOUNT, _build_incoming_subject(subjects.SCHEDULER)),
-                *(_build_import(name, _build_incoming_subject(name)) for name in clusters),
-            ],
-        },
+        REQUESTS_ACCOUNT: _build_requests_account(clusters),
     }
-    for role in (NatsRole.OPERATOR, NatsRole.AUDITOR):
-        account = NatsMember(role, "").account
-        limits = _LIMITS | {"max_connections": MAX_SHARED_ACCOUNT_CONNECTIONS}
-        imports = [_build_import(LOG_ACCOUNT, subject) for subject in list_publish_subjects(role)]
-        by_name[account] = {"users": [], "imports": imports, "limits": limits}
-    operators = cast(list[Json], by_name[NatsMember(NatsRole.OPERATOR, "").account]["imports"])
-    operators.append(_build_import(SYSTEM_ACCOUNT, STATISTICS_SUBJECT))
+    for reader in readers:
+        by_name[reader.account] = _build_reader_account(reader)
     for name in clusters:
         by_name[name] = _build_cluster_account(name)
     for member in sorted_members:
@@ -233,6 +244,51 @@ def build_nats_accounts(members: Iterable[NatsMember]) -> Json:
         assert isinstance(users, list)
         users.append(user)
     return dict(by_name)
+
+
+def _build_requests_account(clusters: Iterable[str]) -> Json:
+    requests = subjects.build_request_subject("*", "*", "*")
+    return {
+        "exports": [{"service": requests}],
+        "mappings": {
+            requests: subjects.to_incoming_request_subject(
+                subjects.build_request_subject("$1", "$2", "$3")
+            )
+        },
+        "imports": [
+            _build_import(LOG_ACCOUNT, _build_incoming_subject(subjects.SCHEDULER)),
+            *(_build_import(name, _build_incoming_subject(name)) for name in clusters),
+        ],
+    }
+
+
+def _build_reader_account(reader: NatsMember) -> Json:
+    """Build the NATS account of one operator or auditor, without its users."""
+    owner = f"{reader.role}-{reader.name}"
+    services = [*list_publish_subjects(reader.role), *list_owner_imports(owner, _STREAMS)]
+    imports = [
+        *(_build_import(LOG_ACCOUNT, subject) for subject in services),
+        {"stream": {"account": LOG_ACCOUNT, "subject": _INBOXES}},
+        {"stream": {"account": LOG_ACCOUNT, "subject": f"{_PRIVATE_DELIVERY}.{owner}.>"}},
+    ]
+    if reader.role is NatsRole.OPERATOR:
+        imports.append(_build_import(SYSTEM_ACCOUNT, STATISTICS_SUBJECT))
+    return {
+        "users": [],
+        "exports": [{"service": subjects.DECISIONS, "accounts": [LOG_ACCOUNT]}],
+        "imports": imports,
+        "mappings": build_owner_mappings(),
+        "limits": _LIMITS | {"max_connections": MAX_READER_CONNECTIONS},
+    }
+
+
+def _build_decision_forwarding(reader: NatsMember) -> Json:
+    """Build the import with which LOG publishes stored decisions in a reader's account.
+
+    With a stream export instead, a reader's subscription without wildcards would be visible in LOG.
+    The push consumer of any member could then deliver other messages to the subscribers.
+    """
+    return _build_import(reader.account, subjects.DECISIONS) | {"to": subjects.STORED_DECISIONS}
 
 
 def _build_cluster_account(name: str) -> Json:
@@ -256,7 +312,8 @@ def list_publish_subjects(role: NatsRole, cluster: str = "") -> list[str]:
     """Return the NATS subjects to which a role may publish in order to write or read the log.
 
     Publishing under `$JS.API` is how a member reads. The end of such a subject names the subjects
-    that the member may read, or the whole stream.
+    that the member may read, or the whole stream. For operators and auditors, the result omits the
+    subjects that name a consumer, which `list_owner_imports` returns.
     """
     match role:
         case NatsRole.CLUSTER:
@@ -271,21 +328,25 @@ def list_publish_subjects(role: NatsRole, cluster: str = "") -> list[str]:
                 *_list_read_subjects("DECISIONS", [subjects.GLOBAL_DECISIONS]),
                 *_list_read_subjects("DECISIONS", [subjects.decision(cluster, "*")]),
                 *_list_read_subjects("DECISIONS", [subjects.decision("*", cluster)]),
-                *_list_common_read_subjects(_STREAMS),
+                *_list_consumer_subjects(),
+                *(f"{_API}.STREAM.INFO.{stream}" for stream in _STREAMS),
+                _ACCOUNT_INFO,
             ]
         case NatsRole.OPERATOR:
             return [subjects.build_operator_subject("*"), *list_publish_subjects(NatsRole.AUDITOR)]
         case NatsRole.AUDITOR:
             return [
-                *_list_read_subjects("OBSERVATIONS", [">"]),
-                *_list_read_subjects("DECISIONS", [">"]),
-                *(f"{_API}.CONSUMER.CREATE.{stream}.*" for stream in _STREAMS),
+                _ACCOUNT_INFO,
+                f"{_API}.STREAM.NAMES",
+                f"{_API}.STREAM.LIST",
+                *(f"{_API}.STREAM.INFO.{stream}" for stream in _EVERY_STREAM),
                 *(f"{_API}.STREAM.MSG.GET.{stream}" for stream in _EVERY_STREAM),
-                *_list_common_read_subjects(_EVERY_STREAM),
+                *(f"{_API}.DIRECT.GET.{stream}" for stream in _STREAMS),
+                *(f"{_API}.DIRECT.GET.{stream}.>" for stream in _STREAMS),
             ]
         # An administrator creates, backs up and restores the streams, and reloads the server.
         case NatsRole.ADMIN:
-            return [f"{_API}.>", "$JS.SNAPSHOT.>", RELOAD_SUBJECT]
+            return [f"{_API}.>", "$JS.ACK.>", "$JS.FC.>", "$JS.SNAPSHOT.>", RELOAD_SUBJECT]
         case NatsRole.SCHEDULER:
             return [
                 subjects.DECISIONS,
@@ -294,6 +355,9 @@ def list_publish_subjects(role: NatsRole, cluster: str = "") -> list[str]:
                 subjects.build_request_subject(subjects.SCHEDULER, "_standby", "*"),
                 "$O.mcs-snapshots.>",
                 *(f"{_API}.STREAM.PURGE.{stream}" for stream in _EVERY_STREAM),
+                *(f"{_API}.CONSUMER.LIST.{stream}" for stream in _STREAMS),
+                *(f"{_API}.CONSUMER.CREATE.{stream}.>" for stream in _STREAMS),
+                *_list_consumer_subjects(),
                 *list_publish_subjects(NatsRole.AUDITOR),
             ]
 
@@ -313,17 +377,12 @@ def _list_read_subjects(stream: str, filters: Iterable[str]) -> list[str]:
     ]
 
 
-def _list_common_read_subjects(streams: Iterable[str]) -> list[str]:
-    """Return the JetStream API subjects that every reader of the event log needs.
+def _list_consumer_subjects() -> list[str]:
+    """Return the JetStream API subjects with which mcs pulls from and deletes its own consumers.
 
-    A reader gets information about the streams, and pulls from and deletes its own consumers. Only
-    the reader knows the random names of those consumers.
+    Only the process that created such a consumer knows its random name.
     """
     return [
-        # Every account must import the `INFO` subject. Without that import, nats-server adds its
-        # own JetStream API to the account, and every request gets two responses.
-        f"{_API}.INFO",
-        *(f"{_API}.STREAM.INFO.{stream}" for stream in streams),
         *(f"{_API}.CONSUMER.MSG.NEXT.{stream}.*" for stream in _STREAMS),
         *(f"{_API}.CONSUMER.DELETE.{stream}.*" for stream in _STREAMS),
     ]
@@ -350,7 +409,7 @@ def _build_log_user_permissions(role: NatsRole) -> Json:
 
 
 def _build_log_exports() -> list[Json]:
-    """Build the service exports of the NATS account `LOG`, which contains the event log.
+    """Build the exports of the NATS account `LOG`, which contains the event log.
 
     The exports do not depend on the members, because each account imports only the subjects that it
     may use.
@@ -359,23 +418,33 @@ def _build_log_exports() -> list[Json]:
         "service": _build_incoming_subject(subjects.SCHEDULER),
         "accounts": [REQUESTS_ACCOUNT],
     }
-    kinds = ("INFO", "STREAM.>", "DIRECT.GET.>", "CONSUMER.CREATE.>", "CONSUMER.DELETE.>")
-    single_response = [subjects.OBSERVATIONS, *(f"{_API}.{kind}" for kind in kinds)]
-    exports: list[Json] = [{"service": subject} for subject in single_response]
-    exports += [{"service": f"{_SPLIT_API}.{verb}.>"} for verb in ("CREATE", "DELETE")]
-    # A JetStream pull request has many responses, so its export needs the response type `stream`.
-    pulls = (f"{_API}.CONSUMER.MSG.NEXT.>", f"{_SPLIT_API}.MSG.NEXT.>")
-    exports += [{"service": subject, "response_type": "stream"} for subject in pulls]
-    return [*exports, scheduler_requests]
+    single_response = [
+        subjects.OBSERVATIONS,
+        _ACCOUNT_INFO,
+        f"{_API}.STREAM.>",
+        f"{_API}.DIRECT.GET.*.>",
+        f"{_SPLIT_API}.CREATE.>",
+        f"{_SPLIT_API}.DELETE.>",
+    ]
+    # A pull request has many responses, and so does a direct get of a batch of messages.
+    many_responses = [f"{_SPLIT_API}.MSG.NEXT.>", f"{_API}.DIRECT.GET.*"]
+    services: list[Json] = [{"service": subject} for subject in single_response]
+    services += [{"service": subject, "response_type": "stream"} for subject in many_responses]
+    return [
+        *services,
+        *build_owner_exports(),
+        {"stream": _INBOXES},
+        {"stream": f"{_PRIVATE_DELIVERY}.>"},
+        scheduler_requests,
+    ]
 
 
 def _build_system_exports() -> list[Json]:
-    operators = NatsMember(NatsRole.OPERATOR, "").account
     return [
         {"service": RELOAD_SUBJECT, "accounts": [LOG_ACCOUNT]},
         # Every server of a NATS cluster responds to a request for statistics, so the export must
         # allow many responses.
-        {"service": STATISTICS_SUBJECT, "accounts": [operators], "response_type": "stream"},
+        {"service": STATISTICS_SUBJECT, "response_type": "stream"},
     ]
 
 

@@ -4,6 +4,7 @@ mcs.obs.<cluster>.<channel>           cluster, capacity, proxy or delegate.<sour
 mcs.obs._clock                        clock ticks
 mcs.obs._operator.<verb>              commands of operators
 mcs.dec.<target>.<source>             decisions, with `_` for no target or no source
+mcs.stored.<target>.<source>          a copy of each stored decision, for subscribers
 mcs.ctl.<recipient>.<sender>.<topic>  requests (core NATS, not stored)
 mcs.in.<recipient>.<sender>.<topic>   a request as it arrives in the recipient's account
 """
@@ -18,6 +19,7 @@ from mcs.names import CLOCK, NO_CLUSTER, OPERATOR, parse_cluster_name
 
 OBSERVATIONS: Final = "mcs.obs.>"
 DECISIONS: Final = "mcs.dec.>"
+STORED_DECISIONS: Final = "mcs.stored.>"
 TICKS: Final = f"mcs.obs.{CLOCK}"
 GLOBAL_DECISIONS: Final = f"mcs.dec.{NO_CLUSTER}.{NO_CLUSTER}"
 """The subject of decisions that concern every cluster."""

@@ -11,16 +11,23 @@ import msgspec
 from mcs.adapters.certificates import get_days_until_expiry
 from mcs.adapters.nats.credentials_folder import CredentialsFolder, get_default_credentials_folder
 from mcs.adapters.nats.event_log import JetStream, is_remote_server_without_auth
+from mcs.adapters.nats.idle_consumers import count_consumers
 from mcs.adapters.nats.server_stats import (
     fetch_account_storage_usage,
     fetch_server_stats,
     get_server_certificate,
 )
-from mcs.adapters.nats.streams import check_nats_server_support, compare_stream_configs
+from mcs.adapters.nats.streams import (
+    check_nats_server_support,
+    compare_stream_configs,
+    list_outdated_streams,
+)
 from mcs.app.log_source import LogSource, find_nats_login
+from mcs.app.member_permissions import has_outdated_account
 from mcs.errors import BadSettings
 from mcs.install.checks.nats import JetStreamStorageUsage, NatsFacts
 from mcs.kubernetes.kinds import CERTIFICATE
+from mcs.ports import Stream
 
 
 async def collect_nats_facts(log: JetStream, source: LogSource) -> tuple[NatsFacts, float | None]:
@@ -48,8 +55,15 @@ async def collect_nats_facts(log: JetStream, source: LogSource) -> tuple[NatsFac
     local_s = (before_s + time.time()) / 2
     account = await fetch_account_storage_usage(log.connection)
     streams = await compare_stream_configs(log)
+    has_old_account = await has_outdated_account(log, find_nats_login(source)[1])
     facts = msgspec.structs.replace(
         facts,
+        is_outdated=has_old_account or bool(await list_outdated_streams(log)),
+        consumers={
+            stream: await count_consumers(log.connection, stream)
+            for stream in Stream
+            if streams[stream] is not None
+        },
         disks=(
             *(
                 JetStreamStorageUsage(f"nats-server {each.name}", each.used, each.limit)

@@ -23,10 +23,12 @@ from mcs.adapters.nats.server_stats import (
     get_server_certificate,
     get_server_id,
 )
+from mcs.adapters.nats.streams import list_outdated_streams, upgrade_streams
 from mcs.app.log_source import forward_port_if_needed
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import BadSettings, LogError, McsError, Uncertain
 from mcs.kubernetes.kinds import CERTIFICATE, KEY
+from mcs.ports import Stream
 
 # A load balancer chooses the server, so reaching each server can take several connections.
 _CONNECTIONS_PER_SERVER: Final = 5
@@ -90,6 +92,23 @@ async def reload_nats(folder: CredentialsFolder, previous: CredentialsFolder | N
                 f"{names} has a different list of members than the credentials folder"
             )
         await _check_certificates(folder, url, {server.id for server in servers})
+
+
+async def upgrade_streams_as_admin(folder: CredentialsFolder) -> list[Stream]:
+    """Upgrade the streams that an earlier version created, and return them.
+
+    Raises:
+        BadSettings: A stream is outdated, but the folder has no working credentials of an admin.
+        Unavailable: No server responds.
+        ClusterError: Port forwarding through the API server failed.
+    """
+    async with forward_port_if_needed(folder.local_url) as url:
+        # The admin's credentials may be stored elsewhere, so use them only if necessary.
+        async with _connect_as(folder, url, NatsRole.OPERATOR) as operator:
+            if not await list_outdated_streams(operator):
+                return []
+        async with _connect_as(folder, url, NatsRole.ADMIN) as admin:
+            return await upgrade_streams(admin)
 
 
 async def _check_certificates(folder: CredentialsFolder, url: str, unchecked: set[str]) -> None:

@@ -197,12 +197,28 @@ RIGHTS: Final = (
         consume(DEC, "mcs.dec._._", "debug"),
     ),
     right(
-        "List streams and consumers",
-        "admin",
-        *(api(f"STREAM.{verb}") for verb in ("NAMES", "LIST")),
-        *(api(f"CONSUMER.{verb}.{DEC}") for verb in ("NAMES", "LIST")),
+        "Use the consumers that another auditor or operator owns",
+        "scheduler admin",
+        *(consume(DEC, name=f"{role}-other:feed") for role in ("auditor", "operator")),
+    ),
+    right(
+        "Look up consumers by name",
+        "operator auditor admin",
         api(f"CONSUMER.DURABLE.CREATE.{DEC}.x", WRONG),
         api(f"CONSUMER.INFO.{DEC}.x"),
+    ),
+    right(
+        "List streams",
+        "scheduler operator auditor admin",
+        *(api(f"STREAM.{verb}") for verb in ("NAMES", "LIST")),
+    ),
+    right("Create consumers of the snapshots", "admin", consume(SNAPSHOTS)),
+    right("List consumers", "scheduler admin", api(f"CONSUMER.LIST.{DEC}")),
+    right(
+        "Use the rest of the consumer API, such as pausing a consumer",
+        "admin",
+        api(f"CONSUMER.NAMES.{DEC}"),
+        api(f"CONSUMER.PAUSE.{DEC}.x"),
     ),
     right(
         "List the connections of the member's own NATS account",

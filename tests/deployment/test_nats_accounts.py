@@ -41,8 +41,8 @@ def test_the_name_in_each_client_certificate_maps_to_exactly_one_nats_account():
         "c2.cluster.mcs": "c2",
         "one.scheduler.mcs": LOG_ACCOUNT,
         "admin.admin.mcs": LOG_ACCOUNT,
-        "alice.operator.mcs": "OPERATORS",
-        "bob.auditor.mcs": "AUDITORS",
+        "alice.operator.mcs": "OPERATOR_alice",
+        "bob.auditor.mcs": "AUDITOR_bob",
     }
 
 

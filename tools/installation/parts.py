@@ -208,6 +208,14 @@ PARTS = {
         packages={"prometheus": "github.com/prometheus/prometheus/cmd/prometheus"},
         tags=("remove_all_sd", "enable_kubernetes_sd"),
     ),
+    "telegraf": Part(
+        module="github.com/influxdata/telegraf",
+        packages={"telegraf": "github.com/influxdata/telegraf/cmd/telegraf"},
+        tags=(
+            *("custom", "inputs.nats_consumer", "outputs.file"),
+            *("parsers.value", "serializers.template"),
+        ),
+    ),
     "keda": Part(
         module="github.com/kedacore/keda/v2",
         packages={
@@ -229,6 +237,7 @@ CONTROLLERS = ("kueue", "karpenter", "tekton", "jobset", "lws", "kuberay", "trai
 _ONLY_IF_NAMED = (
     *CONTROLLERS,
     *("conformance", "metrics-server", "kube-router", "keda", "knative", "prometheus-kubernetes"),
+    "telegraf",
 )
 # Optimizing these programs would take longer than they compute in all tests together. Only their
 # standard library is optimized, which they share with the other parts.

@@ -54,6 +54,7 @@ from mcs.adapters.nats.request_reply import NatsRequestResponder, request, subsc
 from mcs.adapters.nats.tls import explain_tls_error
 from mcs.adapters.nats.tolerant_client import ResilientNatsClient, cancel_until_done
 from mcs.adapters.nats.transports import describe_connection_error
+from mcs.deployment.nats_accounts import INBOX_PREFIX
 from mcs.errors import AppendRejected, BadSettings, LogError, Unavailable, Uncertain
 from mcs.events.subjects import to_outgoing_request_subject
 from mcs.ports import BorrowingReceiver, StoredMessage, Stream, StreamInfo
@@ -104,6 +105,7 @@ async def connect(
         client.connect(
             servers=[part.strip() for part in url.split(",")],
             name=name,
+            inbox_prefix=INBOX_PREFIX,
             error_cb=guard.on_error,
             disconnected_cb=connection.on_disconnected,
             reconnected_cb=connection.on_reconnected,

@@ -2,7 +2,8 @@
 
 Differences from the required configuration are returned as data. A difference is *safe* if
 correcting it loses no data. Only safe differences are corrected, and only on request. Nothing is
-ever deleted.
+ever deleted. A stream that an earlier version created is upgraded without a request, but mcs also
+works with a stream that is not upgraded.
 
 An update sends back the entire existing configuration with the corrected fields, because JetStream
 resets omitted fields.
@@ -19,6 +20,7 @@ import msgspec
 from mcs.adapters.nats.append_limits import MAX_PAYLOAD
 from mcs.adapters.nats.connection import NatsConnection
 from mcs.adapters.nats.event_log import JetStream
+from mcs.adapters.nats.idle_consumers import DURABLE_IDLE_LIMIT_NS
 from mcs.adapters.nats.jetstream_api import (
     IDENTITY_KEY,
     NOT_ENABLED_CODES,
@@ -30,7 +32,7 @@ from mcs.adapters.nats.jetstream_api import (
 from mcs.adapters.nats.object_store import BUCKET, CHUNK_PREFIX, METADATA_PREFIX
 from mcs.adapters.nats.object_store import STREAM as SNAPSHOTS
 from mcs.errors import BadSettings, NoResponders, Unavailable
-from mcs.events.subjects import DECISIONS, OBSERVATIONS
+from mcs.events.subjects import DECISIONS, OBSERVATIONS, STORED_DECISIONS
 from mcs.ports import Stream
 
 MIN_SERVER: Final = (2, 12)
@@ -73,12 +75,14 @@ _SNAPSHOTS_CONFIG: Final = _COMMON_CONFIG | {
     "allow_rollup_hdrs": True,
     "subjects": [CHUNK_PREFIX + ">", METADATA_PREFIX + ">"],
 }
-_CONSUMER_LIMITS: Final = {"inactive_threshold": 3600 * 1_000_000_000}
-"""Limits that make the server delete consumers, even durable ones, after an idle hour.
+_CONSUMER_LIMITS: Final = {"inactive_threshold": DURABLE_IDLE_LIMIT_NS}
+"""Limits that make the server delete idle consumers, even durable ones.
 
-A stream that an earlier version created without these limits still counts as correct. It gets them
-when corrections are requested.
+A stream without any limits still counts as correct. It gets them when corrections are requested.
 """
+_OLD_CONSUMER_LIMITS: Final = {"inactive_threshold": 3600 * 1_000_000_000}
+_REPUBLISH: Final = {"src": DECISIONS, "dest": STORED_DECISIONS}
+"""The setting that makes NATS publish a copy of each decision once the decision is stored."""
 _UNSAFE_FIELDS: Final = {"storage", "retention", "sealed", "allow_msg_ttl"}
 """The fields that cannot be corrected in place, or whose correction could lose data."""
 
@@ -143,13 +147,14 @@ class _ConfigResponse(ApiResponse, frozen=True):
 
 
 async def create_or_validate_streams(
-    log: JetStream, *, replicas: int = 1, change: bool = False
+    log: JetStream, *, replicas: int | None = None, change: bool = False
 ) -> JetStreamSetupReport:
     """Create OBSERVATIONS, DECISIONS and the snapshot store, or validate them if they exist.
 
     Args:
         log: The connection to NATS.
-        replicas: The number of replicas that each stream should have.
+        replicas: The number of replicas that each stream should have. By default, an existing
+            stream keeps its number, and a new stream gets one replica.
         change: Whether to correct the safe differences of existing streams.
 
     Raises:
@@ -160,10 +165,7 @@ async def create_or_validate_streams(
     connection = log.connection
     version = await check_nats_server_support(connection)
     *streams, snapshots = [
-        await _apply(
-            connection, stream, build_required_stream_config(stream, replicas), change=change
-        )
-        for stream in (*Stream, SNAPSHOTS)
+        await _apply(connection, stream, replicas, change=change) for stream in (*Stream, SNAPSHOTS)
     ]
     return JetStreamSetupReport(
         server_version=version,
@@ -197,6 +199,34 @@ async def compare_stream_configs(log: JetStream) -> dict[str, tuple[ConfigDiffer
         else:
             raise _to_config_error(response.error, stream)
     return by_stream
+
+
+async def upgrade_streams(log: JetStream) -> list[Stream]:
+    """Upgrade the streams that an earlier version created, and return them. Create no stream.
+
+    Raises:
+        BadSettings, Unavailable: The configuration of a stream cannot be read or changed.
+    """
+    outdated = await list_outdated_streams(log)
+    for stream in outdated:
+        await _apply(log.connection, stream, None, change=False)
+    return outdated
+
+
+async def list_outdated_streams(log: JetStream) -> list[Stream]:
+    """Return the streams that lack settings because an earlier version created them.
+
+    Raises:
+        Unavailable: The server did not respond.
+    """
+    outdated = []
+    for stream in Stream:
+        response = await call_jetstream_api(
+            log.connection, f"STREAM.INFO.{stream}", _ConfigResponse
+        )
+        if _get_identity(response.config) and _find_upgrades(stream, response.config):
+            outdated.append(stream)
+    return outdated
 
 
 async def check_nats_server_support(connection: NatsConnection) -> str:
@@ -265,12 +295,30 @@ def find_config_differences(wanted: Config, config: Config) -> tuple[ConfigDiffe
     return tuple(result)
 
 
+def _find_upgrades(stream: str, config: Config) -> tuple[ConfigDifference, ...]:
+    """Return the settings that a stream lacks for subscribers and durable consumers.
+
+    Settings that an administrator has chosen are kept.
+    """
+    wanted: Config = {}
+    if stream == Stream.DECISIONS and not config.get("republish"):
+        wanted["republish"] = _REPUBLISH
+    if stream != SNAPSHOTS and config.get(_CONSUMERS) == _OLD_CONSUMER_LIMITS:
+        wanted[_CONSUMERS] = _CONSUMER_LIMITS
+    return tuple(
+        ConfigDifference(field=field, wanted=value, found=config.get(field), safe=True)
+        for field, value in wanted.items()
+    )
+
+
 async def _apply(
-    connection: NatsConnection, stream: str, wanted: Config, *, change: bool
+    connection: NatsConnection, stream: str, replicas: int | None, *, change: bool
 ) -> StreamSetupResult:
     response = await call_jetstream_api(connection, f"STREAM.INFO.{stream}", _ConfigResponse)
     if response.error is not None and response.error.err_code == STREAM_NOT_FOUND:
-        config = _add_identity({"name": stream, _CONSUMERS: _CONSUMER_LIMITS, **wanted})
+        config = build_required_stream_config(stream, replicas or 1)
+        config = _add_identity({"name": stream, _CONSUMERS: _CONSUMER_LIMITS, **config})
+        config |= {each.field: each.wanted for each in _find_upgrades(stream, config)}
         response = await call_jetstream_api(
             connection, f"STREAM.CREATE.{stream}", _ConfigResponse, config
         )
@@ -286,14 +334,18 @@ async def _apply(
     if response.error is not None:
         raise _to_config_error(response.error, stream)
     current = response.config
+    wanted = build_required_stream_config(stream, replicas or cast(int, current["num_replicas"]))
     if change and not current.get(_CONSUMERS):
         wanted = wanted | {_CONSUMERS: _CONSUMER_LIMITS}
-    differing = find_config_differences(wanted, current)
-    if change and any(difference.safe for difference in differing):
-        current = await _correct(connection, stream, current, differing)
-        differing = tuple(
-            msgspec.structs.replace(difference, applied=difference.safe) for difference in differing
-        )
+    # A stream without an identity was not created by mcs, so it is changed only on request.
+    upgrades = _find_upgrades(stream, current) if change or _get_identity(current) else ()
+    differing = (*find_config_differences(wanted, current), *upgrades)
+    corrections = tuple(each for each in differing if each.safe) if change else upgrades
+    if corrections:
+        current = await _correct(connection, stream, current, corrections)
+    differing = tuple(
+        msgspec.structs.replace(each, applied=each in corrections) for each in differing
+    )
     return StreamSetupResult(stream=stream, identity=_get_identity(current), differences=differing)
 
 
@@ -301,11 +353,12 @@ async def _correct(
     connection: NatsConnection,
     stream: str,
     current: Config,
-    differing: tuple[ConfigDifference, ...],
+    corrections: tuple[ConfigDifference, ...],
 ) -> Config:
-    changed = {d.field: d.wanted for d in differing if d.safe and d.field != _METADATA_IDENTITY}
+    changed = {each.field: each.wanted for each in corrections}
+    needs_identity = changed.pop(_METADATA_IDENTITY, None) is not None
     config = current | changed
-    if not _get_identity(current):
+    if needs_identity:
         config = _add_identity(config)
     response = await call_jetstream_api(
         connection, f"STREAM.UPDATE.{stream}", _ConfigResponse, config

@@ -123,6 +123,20 @@ def _reload(
     else:
         click.echo(f"nats-server at {folder.url} has loaded the current list of members.")
         click.echo("Its certificate is up to date.")
+        _upgrade_streams(folder)
+
+
+def _upgrade_streams(folder: CredentialsFolder) -> None:
+    """Give the streams the settings that go with the server's new configuration."""
+    from mcs.install.nats_reload import upgrade_streams_as_admin
+
+    try:
+        upgraded = asyncio.run(upgrade_streams_as_admin(folder))
+    except McsError as error:
+        print_warning(f"cannot upgrade the streams: {error}. Run `mcs streams apply` as an admin")
+        return
+    for stream in upgraded:
+        click.echo(f"stream {stream}: upgraded")
 
 
 def _update_server(folder: CredentialsFolder) -> None:

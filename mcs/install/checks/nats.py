@@ -18,6 +18,8 @@ from mcs.install.checks.check import (
 EXPIRY_WARNING_DAYS: Final = 30.0
 STORAGE_ERROR_RATIO: Final = 0.95
 STORAGE_WARNING_RATIO: Final = 0.8
+CONSUMERS_WARNING: Final = 800
+"""The number of a stream's consumers that is close to nats-server's default limit of 1,000."""
 
 
 class JetStreamStorageUsage(msgspec.Struct, frozen=True):
@@ -40,6 +42,8 @@ class NatsFacts(msgspec.Struct, frozen=True, kw_only=True):
         disks: The storage of each server and of the account.
         missing: The names of the streams that do not exist.
         different: A description of each stream setting that differs from what mcs needs.
+        is_outdated: Whether the accounts or the streams have the settings of an earlier version.
+        consumers: The number of JetStream consumers of each stream.
         context: The kubeconfig context of the cluster that runs NATS.
     """
 
@@ -51,6 +55,8 @@ class NatsFacts(msgspec.Struct, frozen=True, kw_only=True):
     disks: tuple[JetStreamStorageUsage, ...] = ()
     missing: tuple[str, ...] = ()
     different: tuple[str, ...] = ()
+    is_outdated: bool = False
+    consumers: Mapping[str, int] = {}
     context: str = format_context_placeholder("NATS")
 
 
@@ -107,6 +113,27 @@ def _check_stream_settings(facts: NatsFacts) -> Iterator[HealthProblem]:
         yield HealthProblem(setting, "mcs streams apply --change")
 
 
+def _check_subscriptions(facts: NatsFacts) -> Iterator[HealthProblem]:
+    if facts.is_outdated:
+        yield HealthProblem(
+            "NATS has the settings of an earlier version of mcs, so auditors cannot subscribe to "
+            "decisions or keep a position in the log",
+            "mcs nats renew",
+            warning=True,
+        )
+
+
+def _check_consumers(facts: NatsFacts) -> Iterator[HealthProblem]:
+    for stream, count in facts.consumers.items():
+        if count >= CONSUMERS_WARNING:
+            yield HealthProblem(
+                f"{stream} has {count} consumers; by default, NATS allows 1,000, after which "
+                "agents and schedulers cannot start reading",
+                f"nats consumer report {stream}    # as an admin, then remove unused consumers",
+                warning=True,
+            )
+
+
 def _parse_problem(message: str) -> HealthProblem:
     """Split an error message of the form "problem: remedy" into a `HealthProblem`."""
     text, _, remedy = message.rpartition(": ")
@@ -142,5 +169,14 @@ NATS_CHECKS: Final[tuple[HealthCheckDefinition[NatsFacts], ...]] = (
         "the streams have the right settings",
         _check_stream_settings,
         _NEEDS_JETSTREAM,
+    ),
+    HealthCheckDefinition(
+        "nats-subscriptions",
+        "auditors can subscribe to decisions",
+        _check_subscriptions,
+        _NEEDS_JETSTREAM,
+    ),
+    HealthCheckDefinition(
+        "nats-consumers", "NATS has room for more consumers", _check_consumers, _NEEDS_JETSTREAM
     ),
 )

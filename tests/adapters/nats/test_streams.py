@@ -57,7 +57,7 @@ async def test_applying_the_stream_configuration_creates_or_corrects_the_snapsho
         await log.close()
 
 
-async def test_idle_consumers_are_deleted_after_an_hour(tmp_path):
+async def test_idle_consumers_are_deleted_after_a_week(tmp_path):
     """This includes durable consumers. Streams from earlier versions get the limit on request."""
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
@@ -70,7 +70,7 @@ async def test_idle_consumers_are_deleted_after_an_hour(tmp_path):
         corrected = await create_or_validate_streams(log, change=True)
         later = await manager.add_consumer("DECISIONS", durable_name="debug")
 
-        assert made.config.inactive_threshold == later.config.inactive_threshold == 3600
+        assert made.config.inactive_threshold == later.config.inactive_threshold == 7 * 86400
         assert earlier.streams[1].differences == ()
         assert [d.field for d in corrected.streams[1].differences] == ["consumer_limits"]
         assert corrected.has_required_config
