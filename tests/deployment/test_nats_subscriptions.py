@@ -9,10 +9,14 @@ from pathlib import Path
 import pytest
 from nats.js.api import ConsumerConfig
 
+from mcs.adapters.nats import idle_consumers
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.idle_consumers import limit_ephemeral_consumers
 from mcs.adapters.nats.streams import create_or_validate_streams
+from mcs.adapters.nats.tolerant_client import cancel_until_done
 from mcs.app.log_source import LogSource
+from mcs.app.process import ProcessSettings
+from mcs.app.scheduler import run_scheduler
 from mcs.commands.cli_support.nats_members import update_credentials_folder
 from mcs.deployment.nats_accounts import NatsMember, NatsRole, parse_nats_member
 from mcs.errors import AppendRejected, McsError
@@ -20,6 +24,7 @@ from mcs.install.checks.check import run_checks
 from mcs.install.checks.nats import NATS_CHECKS
 from mcs.install.nats_facts import collect_nats_facts
 from mcs.ports import Stream
+from mcs.settings import SchedulerSettings
 from mcs.testing.nats_server import NatsServer, embedded_server
 from tests.attacks.federation import (
     ADMIN,
@@ -167,6 +172,31 @@ async def test_only_durable_consumers_of_readers_outlast_an_idle_hour(tmp_path):
         for name, limit_s in expected.items():
             info = await jetstream.consumer_info("DECISIONS", name)
             assert info.config.inactive_threshold == limit_s, name
+
+
+async def test_the_scheduler_makes_nats_delete_an_abandoned_ephemeral_consumer(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr("mcs.app.scheduler.freeze_gc", lambda: None)
+    monkeypatch.setattr(idle_consumers, "_CHECK_INTERVAL_S", 0.1)
+    monkeypatch.setattr(idle_consumers, "EPHEMERAL_IDLE_LIMIT_NS", 500_000_000)
+    async with running_server(tmp_path) as federation:
+        client = (await federation.attack(AUDITOR)).client
+        await client.jetstream().pull_subscribe(DECISIONS, "auditor-bob:feed")
+        await client.jetstream().subscribe(DECISIONS)
+        await client.close()
+        source = LogSource(url=federation.server.url, nats_dir=str(tmp_path), member=SCHEDULER)
+        scheduler = asyncio.create_task(
+            run_scheduler(source, SchedulerSettings(), ProcessSettings(metrics_port=0))
+        )
+        manager = (await federation.attack(ADMIN)).client.jsm()
+
+        async def list_foreign_consumers():
+            consumers = await manager.consumers_info("DECISIONS")
+            return [each.name for each in consumers if not each.name.startswith("mcs-")]
+
+        await eventually(list_foreign_consumers, accept=lambda names: names == ["auditor-bob:feed"])
+        await cancel_until_done(scheduler)
 
 
 def restore_old_accounts(folder):

@@ -39,16 +39,17 @@ async def limit_ephemeral_consumers_forever(connection: NatsConnection, clock: C
     """Call `limit_ephemeral_consumers` for both streams at regular intervals, until cancelled."""
     while True:
         await clock.sleep(_CHECK_INTERVAL_S)
-        for stream in Stream:
-            try:
+        # Stop at the first error. NATS does not respond to a forbidden request, and a second
+        # timeout would make the scheduler reconnect to another server.
+        try:
+            for stream in Stream:
                 await limit_ephemeral_consumers(connection, stream)
-            except LogError as error:
-                _logger.warning(
-                    "cannot limit the lifetime of unused consumers of %s: %s. If this error "
-                    "persists, run `mcs nats renew`",
-                    stream,
-                    error,
-                )
+        except LogError as error:
+            _logger.warning(
+                "cannot limit the lifetime of unused consumers: %s. If this error persists, run "
+                "`mcs nats renew`",
+                error,
+            )
 
 
 async def limit_ephemeral_consumers(connection: NatsConnection, stream: Stream) -> None:

@@ -47,6 +47,13 @@ def test_an_expired_certificate_and_a_full_disk_are_errors():
     }
 
 
+def test_a_stream_that_is_close_to_the_limit_on_consumers_is_a_warning():
+    (found,) = problems(consumers={"OBSERVATIONS": 799, "DECISIONS": 800}).values()
+
+    assert (found.check, found.level) == ("nats-consumers", CheckSeverity.WARNING)
+    assert [each.text.split(";")[0] for each in found.problems] == ["DECISIONS has 800 consumers"]
+
+
 def test_jetstream_storage_without_a_size_limit_is_never_reported_as_full():
     assert (
         problems(
