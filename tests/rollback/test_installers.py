@@ -5,7 +5,6 @@ import json
 from pathlib import Path
 
 import pytest
-from tools.cluster.control_plane import ControlPlane
 
 from mcs.events import SCHEMA
 from mcs.events.held_schemas import HOLD_VALUE
@@ -14,6 +13,7 @@ from tests.install.recorded_settings import succeed
 from tests.support.releases import RELEASE_BY_SCHEMA, extract_release
 from tools.cluster import mcs_image
 from tools.cluster.commands import BARE
+from tools.cluster.controlplane import ControlPlane
 from tools.cluster.fresh_clusters import FreshClusters
 from tools.cluster.kubelet import NodeOptions
 from tools.packaging.chart.__main__ import CHART
