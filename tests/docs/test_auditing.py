@@ -176,16 +176,19 @@ async def test_telegraf_resumes_without_losing_a_decision(tmp_path, stop_with):
         async with auditor.running(telegraf, stop_with=stop_with):
             await auditor.wait_for("first", "decisions.jsonl")
             await auditor.wait_for_acknowledgements("auditor-siem:telegraf")
-        await auditor.place("second")
+            # Telegraf receives this decision, but usually stops before it has acknowledged it.
+            await auditor.place("second")
         await auditor.federation.server.stop()
         await auditor.federation.server.start()
         await auditor.place("third")
         async with auditor.running(telegraf):
+            await auditor.wait_for("second", "decisions.jsonl")
             await auditor.wait_for("third", "decisions.jsonl")
 
         frames = [json.loads(line) for line in auditor.read("decisions.jsonl").splitlines()]
         events = [event for frame in frames for event in frame["events"]]
         placed = [event["name"] for event in events if event["type"] == "pod.placed"]
-        assert placed == ["first", "second", "third"]
+        assert set(placed) == {"first", "second", "third"}
+        assert placed.count("first") == 1
         cycles = sorted({frame["cycle"] for frame in frames})
         assert cycles == list(range(1, cycles[-1] + 1))
