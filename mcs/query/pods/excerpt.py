@@ -31,6 +31,7 @@ from mcs.events.observations import (
 from mcs.log.backward import find_position_before
 from mcs.log.points_in_time import read_decision_frame
 from mcs.log.reader import StreamPositions, merge_chronologically, read_timestamp_ns
+from mcs.names import format_placement_id
 from mcs.ports import StoredMessage, Stream
 from mcs.projections.proxy import ProxyPhase
 from mcs.projections.run_history import parse_timestamp
@@ -124,6 +125,7 @@ class _ExcerptReader:
         self._state = search.snapshot
         self._top = self._log.moment.ends
         self._scans: list[SubjectScan] = []
+        self._trusts_creation_times = not self._log.is_unlimited
         self._gap: tuple[int, int] | None = None
 
     async def read(self) -> PodExcerpt:
@@ -132,6 +134,10 @@ class _ExcerptReader:
             self._receive(stored)
         await self._open_scans()
         await self._read_lifetimes()
+        if self._gap is None and any(map(self._lacks_first_placement, self._pods)):
+            # The creationTimestamp is too late, because the clock of the API server is ahead.
+            self._trusts_creation_times = False
+            await self._read_lifetimes()
         await self._read_preemptions()
         self._name_trimmed_pods()
         left_out = []
@@ -164,7 +170,9 @@ class _ExcerptReader:
                 self._top = position
         self._scans = [self._search.scan.continue_with(self._receive)]
         filters = [subjects.build_operator_subject("*")]
-        for source in sorted({pod.name.cluster for pod in pods}):
+        # A cluster must not be able to hide another cluster's pod by reporting the pod's UID.
+        sources = {subjects.parse_observation(each.subject)[0] for each in self._messages.values()}
+        for source in sorted({*sources, *(pod.name.cluster for pod in pods)}):
             filters.append(subjects.decision("*", source))
             filters.append(subjects.observation("*", subjects.delegate_channel(source)))
         self._scans += [SubjectScan(self._log, each, self._receive, self._top) for each in filters]
@@ -182,6 +190,8 @@ class _ExcerptReader:
         floor = StreamPositions.from_state(state)
         await self._scans[0].read_to(floor, self._are_creations_known)
         birth = await self._find_birth()
+        if not known and self._get_first_event_ns() > state.now_ns:
+            birth = StreamPositions(*map(max, birth, floor))
         if (await self._log.find_horizon()).is_at_or_before(birth):
             await self._read_to(birth)
         elif known:
@@ -209,15 +219,23 @@ class _ExcerptReader:
     def _are_placed(self) -> bool:
         """Return whether each pod's first placement, and a report before it, have been read."""
         for uid, pod in self._pods.items():
-            placed_ns = [
-                stored.time_ns
-                for stored, event in self._events[uid]
-                if isinstance(event, PodPlaced)
-                and split_placement_id_leniently(event.placement)[1] == 1
-            ]
-            if not placed_ns or pod.report is None or pod.first_ns > placed_ns[0] + _CLOCK_SKEW_NS:
+            placed_ns = self._get_first_placement_ns(uid)
+            if not placed_ns or pod.report is None or pod.first_ns > placed_ns + _CLOCK_SKEW_NS:
                 return False
         return True
+
+    def _get_first_placement_ns(self, uid: str) -> int:
+        """Return the Unix time of a pod's first placement, or 0 if that was not read."""
+        first = format_placement_id(uid, 1)
+        for stored, event in self._events[uid]:
+            if isinstance(event, PodPlaced) and event.placement == first:
+                return stored.time_ns
+        return 0
+
+    def _lacks_first_placement(self, uid: str) -> bool:
+        was_placed = any(getattr(event, "placement", "") for _, event in self._events[uid])
+        was_placed = was_placed or bool(self._state.ledger.list_attempts(uid))
+        return was_placed and not self._get_first_placement_ns(uid)
 
     def _get_first_event_ns(self) -> int:
         return min(pod.first_ns for pod in self._pods.values())
@@ -227,7 +245,7 @@ class _ExcerptReader:
 
     async def _find_birth(self) -> StreamPositions:
         """Return a position before the first event of every pod."""
-        if self._log.is_unlimited:
+        if not self._trusts_creation_times:
             return self._log.beginning
         return await self._log.find_position(min(map(_get_birth_ns, self._pods.values())))
 
@@ -243,6 +261,8 @@ class _ExcerptReader:
     async def _read_milestones(self, state: State, known: Iterable[str]) -> None:
         """Read the messages that follow each creation, placement and last change of a status."""
         times_ns = {*map(_get_birth_ns, self._pods.values())}
+        if not self._trusts_creation_times:
+            times_ns.add(0)
         decisions = set()
         for placement in (each for uid in known for each in state.ledger.list_attempts(uid)):
             decisions.add(placement.decided)
@@ -402,8 +422,11 @@ def _get_uid(event: Observation | Decision) -> str:
 
 
 def _get_birth_ns(pod: FoundPod) -> int:
-    """Return a Unix time before a pod's first event, or 0 if the pod's creation is unknown."""
-    return max(0, min(pod.created_ns, pod.first_ns or pod.created_ns) - _CLOCK_SKEW_NS)
+    """Return a Unix time before a pod's first event, or 0 if no reliable time is known."""
+    first_ns = pod.first_ns or pod.created_ns
+    if pod.created_ns > first_ns + _CLOCK_SKEW_NS:
+        return 0
+    return max(0, min(pod.created_ns, first_ns) - _CLOCK_SKEW_NS)
 
 
 def _get_change_ns(report: DelegateObserved) -> int:

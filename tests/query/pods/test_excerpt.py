@@ -20,6 +20,7 @@ from tests.query.pods.aged_pods import (
     explain_from_whole_log,
     read_histories_from_whole_log,
 )
+from tests.random_histories import RandomWorld
 from tests.support.logs import WorldLog
 
 pytestmark = pytest.mark.virtual_time
@@ -301,3 +302,18 @@ async def test_an_old_preemption_by_a_pod_of_another_source_names_both_pods():
         (pod,) = await log.open().explain(name)
         events = pod.to_json()["events"]
         assert any(each["text"].endswith("preempting default/pod-batch") for each in events)
+
+
+async def test_wrong_creation_times_and_repeated_uids_lose_no_event_silently(monkeypatch):
+    monkeypatch.setattr("mcs.query.pods.recent_log._BUDGET_MESSAGES", 15)
+    world = RandomWorld(1).run(200)
+    log = AgedLog(WorldLog(world).broker, None)
+    everything = [entry.line for entry in await collect(log.open().events()) if entry.line.proxy]
+
+    for name in sorted({line.proxy.name for line in everything}):
+        entries = await collect(log.open().events(pod=f"default/{name}"))
+
+        found = [log_line_to_dict(entry.line) for entry in entries]
+        expected = [log_line_to_dict(line) for line in everything if line.proxy.name == name]
+        is_in_gap = get_gap(log.notices)
+        assert all(each in found or is_in_gap(each["time"]) for each in expected)
