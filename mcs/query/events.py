@@ -10,6 +10,8 @@ import msgspec
 
 from mcs.errors import BadSettings
 from mcs.events import Decision, Observation
+from mcs.events.decisions import SchedulerHeartbeat
+from mcs.events.observations import ClusterHeartbeat, Ticked
 from mcs.log.backward import find_position_before, read_newest_first
 from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.reader import (
@@ -35,6 +37,10 @@ from mcs.text.log_lines import LogFormatter, LogLine, encode_cloud_event
 from mcs.text.styled_text import to_plain_text
 
 _MESSAGES_PER_REPORT: Final = 1000
+_HEARTBEAT_TAGS: Final = tuple(
+    f'"type":"{each.__struct_config__.tag}"'.encode()
+    for each in (ClusterHeartbeat, SchedulerHeartbeat, Ticked)
+)
 
 
 class LogEntry(msgspec.Struct, frozen=True, kw_only=True):
@@ -131,9 +137,8 @@ class _EventLister:
         position = start
         async with aclosing(messages), aclosing(finder):
             async for stored in messages:
-                await finder.find_names(stored)
                 position = position.move_to(Stream.of(stored.subject), stored.sequence)
-                for entry in self.list_entries(stored, position):
+                for entry in await self._read_entries(stored, position, finder):
                     yield entry
 
     async def read_tail(
@@ -147,12 +152,25 @@ class _EventLister:
         async with aclosing(messages), aclosing(finder):
             while len(entries) < count and (item := await anext(messages, None)):
                 stored, position = item
-                await finder.find_names(stored)
-                entries += reversed(self.list_entries(stored, position))
+                entries += reversed(await self._read_entries(stored, position, finder))
                 done = ends.total_messages - position.total_messages + 1
                 if done % _MESSAGES_PER_REPORT == 0:
                     self._reader.on_progress(QueryProgress("reading", done, total))
         return entries[:count][::-1]
+
+    async def _read_entries(
+        self, stored: StoredMessage, ends: StreamPositions, finder: PodNameFinder
+    ) -> list[LogEntry]:
+        # An idle federation writes only heartbeats, so they are skipped without being decoded.
+        if not self.wanted.routine and _is_heartbeat(stored):
+            return []
+        await finder.find_names(stored)
+        return self.list_entries(stored, ends)
+
+
+def _is_heartbeat(stored: StoredMessage) -> bool:
+    """Return whether the only event of a message is a heartbeat or a clock tick."""
+    return stored.data.count(b'"type"') == 1 and any(tag in stored.data for tag in _HEARTBEAT_TAGS)
 
 
 class EventQuery(msgspec.Struct, frozen=True, kw_only=True):

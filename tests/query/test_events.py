@@ -51,6 +51,14 @@ async def test_the_tail_has_the_same_names_and_positions_as_the_whole_output(wor
         assert await read(log, namespace="default", tail=count) == everything[-count:]
 
 
+async def test_without_routine_events_only_the_routine_events_are_missing(world):
+    log = WorldLog(world)
+    everything = await read(log)
+
+    assert any("heartbeat" in entry.text for entry in everything)
+    assert await read(log, routine=False) == [each for each in everything if not each.line.quiet]
+
+
 async def test_a_message_from_the_text_output_is_a_position_too(world):
     log = WorldLog(world)
     everything = await read(log)

@@ -276,7 +276,8 @@ class _ExcerptReader:
         gap_ends_ns = await asyncio.gather(*(scan.read_unread_time_ns() for scan in self._scans))
         read_ns = gap_ns = 0
         for time_ns in sorted(times_ns):
-            if read_ns and time_ns + 2 * _CLOCK_SKEW_NS < read_ns:
+            is_recent = time_ns + _CLOCK_SKEW_NS > max(gap_ends_ns)
+            if read_ns and (is_recent or time_ns + 2 * _CLOCK_SKEW_NS < read_ns):
                 continue
             if read_ns and time_ns > read_ns:
                 gap_ns = gap_ns or read_ns

@@ -60,6 +60,9 @@ class RecentLog:
         self.beginning = self.start = moment.ends
         self.messages: dict[Stream, list[StoredMessage]] = {}
         self.snapshots: dict[str, int] = {}
+        self._oldest_ns = 0
+        self._horizon: StreamPositions | None = None
+        self._positions: dict[int, StreamPositions] = {}
         self._subject_ends: dict[str, int] = {}
 
     async def load(self) -> None:
@@ -69,7 +72,9 @@ class RecentLog:
         self.start = StreamPositions(
             *(max(low, high - self.budget_messages) for low, high in pairs)
         )
-        await asyncio.gather(*map(self._load_stream, Stream), self._list_snapshots())
+        await asyncio.gather(
+            *map(self._load_stream, Stream), self._list_snapshots(), self._read_oldest_time()
+        )
 
     async def find_horizon(self) -> StreamPositions:
         """Return the position of the oldest periodic snapshot, or else the end of the log.
@@ -83,8 +88,10 @@ class RecentLog:
         ]
         if not periodic:
             return self.moment.ends
-        frame = await read_decision_frame(self.reader.log, min(periodic) + 1)
-        return StreamPositions(min(periodic), frame.based_on)
+        if self._horizon is None:
+            frame = await read_decision_frame(self.reader.log, min(periodic) + 1)
+            self._horizon = StreamPositions(min(periodic), frame.based_on)
+        return self._horizon
 
     async def find_position(self, time_ns: int) -> StreamPositions:
         """Return a position after which all messages since a Unix time are stored."""
@@ -95,7 +102,12 @@ class RecentLog:
         )
         if is_covered:
             return self.start
-        return await find_position_before(self.reader.log, self.moment.ends, time_ns)
+        if time_ns <= self._oldest_ns:
+            return self.beginning
+        if time_ns not in self._positions:
+            log = self.reader.log
+            self._positions[time_ns] = await find_position_before(log, self.moment.ends, time_ns)
+        return self._positions[time_ns]
 
     async def read(
         self, subject: str, after: int, upto: int, limit: int = 0
@@ -137,6 +149,15 @@ class RecentLog:
         upto = self.moment.ends.get_sequence(stream)
         messages = read_message_range(self.reader.log, stream, after=after, upto=upto)
         self.messages[stream] = [stored async for stored in messages]
+
+    async def _read_oldest_time(self) -> None:
+        times_ns = await asyncio.gather(
+            *(
+                read_timestamp_ns(self.reader.log, stream, self.beginning.get_sequence(stream) + 1)
+                for stream in Stream
+            )
+        )
+        self._oldest_ns = min(times_ns)
 
     async def _list_snapshots(self) -> None:
         names: list[str] = []
