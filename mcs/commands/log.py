@@ -50,7 +50,6 @@ if TYPE_CHECKING:
 @option_with_env_var("--since TIME", help=f"{SINCE_HELP} A position such as dec:45 also works.")
 @option_with_env_var(
     "--after POSITION",
-    envvar=None,
     help="Resume after an event. Use the event's `position` from JSON or CloudEvents, or the first "
     "column of -o wide. To resume after all events of a message, use dec:45 or obs:678.",
 )
