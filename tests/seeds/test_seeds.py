@@ -15,6 +15,7 @@ from simulator.plan_generator import (
     FIRST_GROUPS_SEED,
     FIRST_HIDDEN_RULES_SEED,
     FIRST_RESERVATIONS_SEED,
+    SUMMARIES_OFFSET,
 )
 from tests.support.seeds import SEEDS
 
@@ -103,3 +104,16 @@ def test_simulations_with_hundreds_of_seeds_violate_no_invariant(begin):
     assert told(block.failures) == []
     assert block.pods > 5 * BLOCK
     assert sum(block.fault_counts.values()) > 5 * BLOCK
+
+
+def test_agents_that_start_from_summaries_violate_no_invariant():
+    assert told(run_block(SUMMARIES_OFFSET + 1, SUMMARIES_OFFSET + 6).failures) == []
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    "first", [0, FIRST_HIDDEN_RULES_SEED, FIRST_FULL_FLEET_SEED, FIRST_GROUPS_SEED]
+)
+def test_agents_that_start_from_summaries_violate_no_invariant_in_hundreds_of_simulations(first):
+    begin = SUMMARIES_OFFSET + first
+    assert told(run_block(begin, begin + 4 * BLOCK).failures) == []

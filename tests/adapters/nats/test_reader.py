@@ -231,3 +231,27 @@ async def test_the_read_buffer_holds_a_limited_number_of_bytes(tmp_path):
         assert 8 * 2**20 < reader._buffer_bytes < 21 * 2**20
         assert [m.sequence for m in await read_to(reader, 60)] == list(range(1, 61))
         await log.close()
+
+
+async def test_a_filtered_backlog_needs_no_request_for_each_small_batch(monkeypatch):
+    async with embedded_server() as server:
+        log = await connected(server)
+        await fill(log, 40_000)
+        requests, request = [], log.connection.request
+
+        async def count(subject, *arguments, **options):
+            requests.append(subject)
+            return await request(subject, *arguments, **options)
+
+        monkeypatch.setattr(log.connection, "request", count)
+        reader = await log.read(DEC, subject="mcs.dec.c0.s")
+
+        found = []
+        while len(found) < 10_000:
+            found += await reader.next(limit=16, timeout_s=SOON_S)
+            # A real caller is slower than the network, so the buffer refills in the meantime.
+            await asyncio.sleep(0.001)
+        await log.close()
+
+    assert [each.sequence for each in found] == list(range(4, 40_001, 4))
+    assert len(requests) < len(found) / 16 / 5

@@ -1,0 +1,117 @@
+"""Readers that begin at the newest summary reach the same state as readers of the whole log."""
+
+import msgspec
+import pytest
+
+from mcs.adapters.process.clock import SystemClock
+from mcs.events import codec, subjects
+from mcs.events.decisions import (
+    ClusterLost,
+    CompactionStarted,
+    SchedulerHeartbeat,
+)
+from mcs.events.event import LogPosition
+from mcs.events.summaries import FederationSummary, KnownCluster
+from mcs.log.agent_start import WHOLE_LOG, find_agent_start
+from mcs.log.cluster_status import ClusterStatus
+from mcs.log.placement_ledger import PlacementLedger
+from mcs.log.reader import StreamPositions
+from mcs.ports import Stream
+from mcs.testing.event_log import MemoryBroker
+from mcs.testing.snapshots import MemorySnapshots
+from tests.decisions.placements import ID, placed, updated, withdrawn
+from tests.support.aged_log import age_log
+from tests.support.log_traffic import CountedLog
+from tests.support.members import Log, running
+from tools.aging.history import LogAge
+
+pytestmark = pytest.mark.virtual_time
+
+
+async def build_old_log(**age):
+    broker = MemoryBroker(SystemClock())
+    defaults = {"hours": 30, "heartbeat_s": 150, "pods_per_hour": 20, "long_running_pods": 6}
+    await age_log(broker, MemorySnapshots(), age=LogAge(**defaults | age))
+    return broker
+
+
+async def read_live_placements(ledger):
+    async with running(ledger):
+        await ledger.wait_until_caught_up()
+    return {id: each for id, each in ledger.ledger.placements.items() if each.live}
+
+
+@pytest.mark.parametrize("create", [PlacementLedger.for_source, PlacementLedger.for_target])
+async def test_the_placements_equal_those_from_the_whole_log(create):
+    log = (await build_old_log()).connect()
+    start = await find_agent_start(log)
+
+    placements = await read_live_placements(create(log, "c1", start))
+
+    assert start.pods.decisions > max(each.decided for each in placements.values())
+    assert placements == await read_live_placements(create(log, "c1"))
+
+
+async def test_a_short_log_is_read_from_its_beginning_without_a_search():
+    broker = await build_old_log(hours=1)
+    log = CountedLog(broker.connect())
+
+    assert await find_agent_start(log) == WHOLE_LOG
+    assert log.traffic.messages == 0
+
+
+async def test_with_schema_20_only_the_heartbeats_before_the_daily_compaction_are_skipped():
+    broker = await build_old_log(schema=20)
+
+    start = await find_agent_start(broker.connect())
+
+    first = broker.streams[Stream.DECISIONS].get(start.federation.decisions + 1)
+    assert b"compaction.started" in first.data
+    assert [cluster.name for cluster in start.clusters] == ["c1", "c2"]
+    # The compactions of that schema omit facts that agents need about recent pods.
+    assert start.pods == StreamPositions(0, 0)
+
+
+@pytest.mark.parametrize("copies", [1, 2])
+async def test_a_foreign_summary_is_ignored_i8(copies):
+    broker = await build_old_log()
+    genuine = await find_agent_start(broker.connect())
+    last = broker.streams[Stream.DECISIONS].last_on(subjects.GLOBAL_DECISIONS)
+    summary = FederationSummary(schema=21, compaction=last.sequence)
+    frame, _ = codec.decode_decision(last.subject, last.data)
+    forged = msgspec.structs.replace(frame, events=(SchedulerHeartbeat(summary=summary),))
+
+    broker.store([(last.subject, codec.encode(forged))] * copies)
+
+    assert await find_agent_start(broker.connect()) == genuine
+
+
+async def test_a_foreign_decision_is_skipped_if_it_is_the_first_that_a_reader_sees_i8():
+    log = Log()
+    after = log.decide(placed(), target="c2", source="c1")
+    message = log.broker.streams[Stream.DECISIONS].get(after)
+    frame, _ = codec.decode_decision(message.subject, message.data)
+    forged = msgspec.structs.replace(
+        frame, events=(withdrawn(),), previous_on_subject=LogPosition()
+    )
+    log.broker.store([(message.subject, codec.encode(forged))])
+    log.decide(placed(), target="c2", source="c1")
+    log.decide(updated("d2"), target="c2", source="c1")
+    start = WHOLE_LOG._replace(pods=StreamPositions(after, 0))
+
+    placements = await read_live_placements(
+        PlacementLedger.for_target(log.broker.connect(), "c2", start)
+    )
+
+    assert placements[ID].should_delegate_run
+
+
+async def test_a_compaction_does_not_undo_the_loss_of_a_cluster_in_the_same_cycle():
+    log = Log()
+    compaction = CompactionStarted(schema=20, clusters=(KnownCluster(name="c2", uid="u"),))
+    log.decide(ClusterLost(cluster="c2"), compaction)
+    status = ClusterStatus(log.broker.connect())
+
+    await status.run(follow=False)
+
+    assert status.lost == {"c2"}
