@@ -45,7 +45,7 @@ from mcs.ports import Clock, Cluster, EventLog, MessageBus, NodeServers, Sealing
 from mcs.runtime.control.resyncs import serve_resync_requests
 from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.runtime.retry import retry
-from mcs.settings import AgentSettings
+from mcs.settings import SOURCE, AgentSettings
 
 T = TypeVar("T")
 # The longest back-off before an agent tries to lead again, in heartbeat intervals.
@@ -300,6 +300,8 @@ class Agent:
             tasks.create_task(context.recorder.run())
             tasks.create_task(context.namespaces.run())
             tasks.create_task(context.cluster_status.run())
+            if SOURCE in self.settings.roles:
+                tasks.create_task(context.targets.run())
             if context.placements is not None:
                 tasks.create_task(context.placements.run())
             # The observer starts the node and pod informers. It must start last, so that all

@@ -18,6 +18,7 @@ from mcs.agent.sealed.requests import SealedRequests
 from mcs.log.agent_start import AgentStart
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
+from mcs.log.target_heartbeats import TargetHeartbeats
 from mcs.names import Keys, parse_cluster_name
 from mcs.ports import Clock, Cluster, EventLog, NodeServers, RequestReplyClient
 from mcs.runtime.event_recorder import EventRecorder
@@ -34,9 +35,9 @@ class AgentContext:
     """The objects that controllers share during one epoch. None of them outlives the epoch.
 
     Controllers do not start the shared informers and log readers. The observer runs `pods`,
-    `nodes`, `objects` and `storage`. The agent runs `recorder`, `namespaces`, `cluster_status` and
-    `placements`. To miss no event, a controller must subscribe before its first `await`. It must
-    then wait for `synced` or `caught_up` before it acts on their content.
+    `nodes`, `objects` and `storage`. The agent runs `recorder`, `namespaces`, `cluster_status`,
+    `targets` and `placements`. To miss no event, a controller must subscribe before its first
+    `await`. It must then wait for `synced` or `caught_up` before it acts on their content.
 
     Attributes:
         name: The name of this cluster.
@@ -48,6 +49,7 @@ class AgentContext:
         servers: Opens ports for virtual nodes and the gateway. None if API servers cannot reach
             this process.
         holds: The verified holds of this source's pods. `LocalWaitController` runs it.
+        targets: The last heartbeat of each target. It is read only if the cluster is a source.
         placements: The placements in this cluster. None if the cluster is not a target.
     """
 
@@ -92,6 +94,7 @@ class AgentContext:
             virtual_nodes=self.nodes.virtual.keys(),
         )
         self.cluster_status = ClusterStatus(log, log_start)
+        self.targets = TargetHeartbeats(log, log_start)
         is_target = TARGET in settings.roles
         self.placements = (
             PlacementLedger.for_target(log, self.name, log_start) if is_target else None

@@ -36,7 +36,6 @@ from mcs.agent.virtual_nodes.kubelet_api import KubeletApi
 from mcs.agent.virtual_nodes.kubelet_authorization import KubeletAuthorizer
 from mcs.agent.virtual_nodes.kubelet_servers import KubeletServers
 from mcs.agent.virtual_nodes.queue_quotas import QueueQuotaController
-from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.agent.volumes.claim_responder import ClaimResponder
 from mcs.agent.volumes.messages import CLAIMS_TOPIC
 from mcs.agent.volumes.placeholders import PlaceholderController
@@ -107,7 +106,7 @@ async def run_virtual_node_controllers(context: AgentContext) -> None:
     the capacity of the targets. If API servers can reach this agent, they also serve the kubelet
     API for commands such as `kubectl logs`.
     """
-    targets, endpoint_of = TargetHeartbeats(context.log, context.log_start), None
+    targets, endpoint_of = context.targets, None
     async with EndlessTaskGroup() as tasks:
         if context.servers is not None:
             authorization = KubeletAuthorizer(context.cluster, context.clock)

@@ -6,13 +6,13 @@ import pytest
 
 from mcs.adapters.process.clock import SystemClock
 from mcs.agent.membership import check_cluster_name, fetch_cluster_uid
-from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import BadSettings
 from mcs.events import codec
 from mcs.events.decisions import CompactionCompleted
 from mcs.kubernetes.kinds import EVENTS, LEASES, NODES, PODS
 from mcs.log import agent_start
 from mcs.log.agent_start import find_agent_start
+from mcs.log.target_heartbeats import TargetHeartbeats
 from mcs.ports import Stream
 from mcs.relay.service_connections import ServiceConnector
 from mcs.settings import LeaseSettings

@@ -14,7 +14,6 @@ from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.agent.membership import join_federation
 from mcs.agent.observer.publisher import ObservationPublisher
-from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import Unavailable
 from mcs.events import codec, subjects
 from mcs.events.decisions import ClusterRemoved
@@ -24,6 +23,7 @@ from mcs.events.observations import ClusterHeartbeat, ClusterJoined, ResyncCompl
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.log.reader import StreamPositions, fold, read_chronologically
+from mcs.log.target_heartbeats import TargetHeartbeats
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State

@@ -23,6 +23,7 @@ from mcs.kubernetes.kinds import NAMESPACES, NODES, PODS
 from mcs.kubernetes.pods.delegate import build_delegate_manifest, compute_manifest_digest
 from mcs.log.agent_start import WHOLE_LOG
 from mcs.log.cluster_status import ClusterStatus
+from mcs.log.target_heartbeats import TargetHeartbeats
 from mcs.names import OPEN_NAMESPACE, Keys, PodKey, format_delegate_name
 from mcs.ports import Patch, Stream
 from mcs.runtime.event_recorder import EventRecorder
@@ -150,6 +151,7 @@ class Member:
         self.namespaces = NamespaceInformer(self.cluster, self.clock)
         self.recorder = EventRecorder(self.cluster, self.clock)
         self.cluster_status = ClusterStatus(self.connection)
+        self.targets = TargetHeartbeats(self.connection)
         self.sealing = PlainSealing(name)
         self.sealed = SealedRequests(
             name,
@@ -186,6 +188,7 @@ class Member:
             "objects": ReferencedObjectInformer(self.cluster, self.clock),
             "storage": StorageInformer(self.name, self.cluster, self.clock, KEYS),
             "cluster_status": self.cluster_status,
+            "targets": self.targets,
             "switch": OffSwitch("mcs-system", KEYS),
             "holds": HoldVerifier(self.cluster, self.log.clock, KEYS),
             "observer": SimpleNamespace(proxies=proxies),
@@ -200,7 +203,7 @@ class Member:
     def running(self, *services):
         """Run the shared services and the given ones."""
         shared = self.publisher, self.recorder, self.pods, self.namespaces, self.cluster_status
-        return running(*shared, *services)
+        return running(*shared, self.targets, *services)
 
     async def opt_in(self, namespace="default"):
         labels = {"metadata": {"labels": OPEN_NAMESPACE}}

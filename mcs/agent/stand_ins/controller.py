@@ -19,7 +19,6 @@ from typing import Final
 from mcs.agent.context import AgentContext
 from mcs.agent.stand_ins.problems import diagnose_stand_in, format_describe_command
 from mcs.agent.stand_ins.relay_spec import RelaySpecInformer
-from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import AlreadyExists, ClusterError, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.container_ports import list_declared_tcp_ports, uses_host_network
 from mcs.kubernetes.json_data import Json
@@ -108,7 +107,7 @@ class StandInController:
             context.cluster, context.keys, context.clock, self._namespace, self._on_stand_in
         )
         self._relays = RelaySpecInformer(context)
-        self._heartbeats = TargetHeartbeats(context.log, context.log_start)
+        self._heartbeats = context.targets
         # Whether each target runs a relay, according to its last heartbeat.
         self._has_relay: dict[str, bool] = {}
         self._progress: dict[str, _Progress] = {}
@@ -128,7 +127,6 @@ class StandInController:
         context = self._context
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._stand_ins.run())
-            tasks.create_task(self._heartbeats.run())
             tasks.create_task(self._relays.run())
             await self._relays.synced.wait()
             for cache in self._stand_ins, self._services, context.pods, context.namespaces:

@@ -6,7 +6,6 @@ import logging
 from typing import Final
 
 from mcs.agent.context import AgentContext
-from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.cluster_profiles import (
@@ -17,6 +16,7 @@ from mcs.kubernetes.objects.cluster_profiles import (
     build_cluster_profile,
     build_cluster_profile_status,
 )
+from mcs.log.target_heartbeats import TargetHeartbeats
 from mcs.runtime.timestamps import format_metav1_time
 
 # The interval between ClusterProfile updates. Free capacity changes constantly, so an update for

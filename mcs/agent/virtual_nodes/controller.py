@@ -21,7 +21,6 @@ from typing import Final
 from mcs.agent.context import AgentContext
 from mcs.agent.virtual_nodes.kubelet import VirtualKubelet
 from mcs.agent.virtual_nodes.lost_targets import LostTargetEvictor
-from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import AlreadyExists, ClusterError, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import LEASES, NODES, Node
@@ -29,6 +28,7 @@ from mcs.kubernetes.nodes import virtual_nodes
 from mcs.kubernetes.nodes.virtual_nodes import KubeletAddress
 from mcs.kubernetes.ownership import PodRole, is_virtual_node
 from mcs.kubernetes.platforms import Platform
+from mcs.log.target_heartbeats import TargetHeartbeats
 from mcs.names import format_virtual_node_name
 from mcs.ports import Patch
 from mcs.quantities import Resources
@@ -101,7 +101,6 @@ class VirtualNodeController:
             LogLost: The log was replaced or has lost messages. It is wrapped in an exception group.
         """
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._targets.run())
             for synced in (
                 self._targets.caught_up,
                 self._cluster_status.caught_up,

@@ -10,7 +10,6 @@ import logging
 from typing import Final
 
 from mcs.agent.context import AgentContext
-from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import (
     BadQuantity,
     BadSettings,
@@ -22,6 +21,7 @@ from mcs.errors import (
 )
 from mcs.events import subjects
 from mcs.kubernetes.objects.queue_quota import CLUSTER_QUEUES, build_quota_patch
+from mcs.log.target_heartbeats import TargetHeartbeats
 from mcs.ports import Patch
 from mcs.quantities import Resources, add
 

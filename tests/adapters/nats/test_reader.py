@@ -236,7 +236,9 @@ async def test_the_read_buffer_holds_a_limited_number_of_bytes(tmp_path):
 async def test_a_filtered_backlog_needs_no_request_for_each_small_batch(monkeypatch):
     async with embedded_server() as server:
         log = await connected(server)
-        await fill(log, 40_000)
+        await fill(log, 8 * WINDOW)
+        reader = await log.read(DEC, subject="mcs.dec.c0.s")
+        await eventually(lambda: len(reader._buffer) == WINDOW)
         requests, request = [], log.connection.request
 
         async def count(subject, *arguments, **options):
@@ -244,14 +246,9 @@ async def test_a_filtered_backlog_needs_no_request_for_each_small_batch(monkeypa
             return await request(subject, *arguments, **options)
 
         monkeypatch.setattr(log.connection, "request", count)
-        reader = await log.read(DEC, subject="mcs.dec.c0.s")
 
-        found = []
-        while len(found) < 10_000:
-            found += await reader.next(limit=16, timeout_s=SOON_S)
-            # A real caller is slower than the network, so the buffer refills in the meantime.
-            await asyncio.sleep(0.001)
+        found = await read_to(reader, 4 * WINDOW, limit=10)
         await log.close()
 
-    assert [each.sequence for each in found] == list(range(4, 40_001, 4))
-    assert len(requests) < len(found) / 16 / 5
+    assert [each.sequence for each in found] == list(range(4, 4 * WINDOW + 1, 4))
+    assert len(requests) <= 5

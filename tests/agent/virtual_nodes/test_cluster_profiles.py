@@ -2,7 +2,6 @@
 
 from mcs.agent.virtual_nodes import cluster_profiles
 from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfileController
-from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.events.decisions import ClusterLost, ClusterRemoved
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
 from mcs.kubernetes.kinds import NAMESPACES
@@ -18,7 +17,6 @@ class Source(Member):
 
     def __init__(self):
         super().__init__(Log(), "c1")
-        self.targets = TargetHeartbeats(self.connection)
         self.profiles = ClusterProfileController(self.context(), self.targets)
 
     def beat(self, name, free):
@@ -51,7 +49,7 @@ async def test_each_target_gets_a_cluster_profile_if_the_mcs_namespace_has_the_i
     source = Source()
     await source.cluster.create(NAMESPACES, {"metadata": {"name": HOME}})
     source.beat("c2", 500)
-    async with source.running(source.targets, source.profiles):
+    async with source.running(source.profiles):
         await settled()
         assert not await source.shown(), "no administrator wants an inventory"
         stated = {"metadata": {"labels": {CLUSTER_SET_LABEL: "ours"}}}
@@ -80,6 +78,6 @@ async def test_a_cluster_profile_of_another_cluster_manager_is_kept_and_blocks_n
     await source.cluster.create(CLUSTER_PROFILES, {"metadata": {"name": "c2"}}, namespace=HOME)
     for name in ("c2", "c3"):
         source.beat(name, 500)
-    async with source.running(source.targets, source.profiles):
+    async with source.running(source.profiles):
         assert await eventually(lambda: source.status("c3"))
         assert "status" not in await source.cluster.read(CLUSTER_PROFILES, "c2", namespace=HOME)

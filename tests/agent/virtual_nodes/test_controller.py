@@ -6,7 +6,6 @@ import pytest
 
 from mcs.agent.virtual_nodes import controller
 from mcs.agent.virtual_nodes.controller import VirtualNodeController
-from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import Forbidden
 from mcs.events.decisions import ClusterLost, ClusterRecovered, ClusterRemoved
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
@@ -34,8 +33,7 @@ class Source(Member):
         )
         self.nodes.add_virtual_node_handler(lambda _before, _after: self.pods.recompute_pod_roles())
         context = self.context(nodes=self.nodes)
-        targets = TargetHeartbeats(self.connection)
-        self.virtual = VirtualNodeController(context, targets, endpoint_of=endpoint_of)
+        self.virtual = VirtualNodeController(context, self.targets, endpoint_of=endpoint_of)
 
     @contextlib.asynccontextmanager
     async def acting(self):

@@ -6,7 +6,6 @@ import contextlib
 import pytest
 
 from mcs.agent.virtual_nodes import controller
-from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.events.decisions import ClusterLost, ClusterRecovered
 from mcs.events.observations import ClusterHeartbeat
 from mcs.kubernetes.kinds import PODS
@@ -30,7 +29,7 @@ async def run_with_virtual_nodes(monkeypatch):
         nodes = NodeInformer(source.cluster, KEYS, source.clock)
         settings = AgentSettings(cluster="c1", relay=True)
         context = Member.context(source, nodes=nodes, settings=settings)
-        virtual = controller.VirtualNodeController(context, TargetHeartbeats(source.connection))
+        virtual = controller.VirtualNodeController(context, source.targets)
         source.log.observe("c2", "cluster", ClusterHeartbeat(relay=True, allocatable={"pods": 9}))
         tasks = [asyncio.create_task(each.run()) for each in (nodes, virtual)]
         try:

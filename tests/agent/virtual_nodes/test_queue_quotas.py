@@ -6,7 +6,6 @@ import pytest
 
 from mcs.agent.virtual_nodes import queue_quotas
 from mcs.agent.virtual_nodes.queue_quotas import QueueQuotaController
-from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import Forbidden
 from mcs.events.decisions import ClusterLost
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
@@ -23,7 +22,6 @@ class Source(Member):
         super().__init__(Log(), "c1")
         monkeypatch.setattr(queue_quotas, "UPDATE_INTERVAL_S", 0.01)
         monkeypatch.setattr(queue_quotas, "POLL_WHEN_ABSENT_S", 0.01)
-        self.targets = TargetHeartbeats(self.connection)
         self.quotas = QueueQuotaController(self.context(cluster=self), self.targets)
         self.refused, self.applied = False, 0
         # Kueue refuses all changes to these queues.
@@ -74,7 +72,7 @@ async def test_a_kueue_cluster_queue_gets_its_percentage_of_the_capacity_of_all_
     await source.queue("half", "50%")
     await source.queue("own", "")
     source.beat("c2", 4000)
-    async with source.running(source.targets, source.quotas):
+    async with source.running(source.quotas):
         await eventually(lambda: _has(source, "half", "2"))
         source.beat("c3", 8000)
         await eventually(lambda: _has(source, "half", "6"))
@@ -92,7 +90,7 @@ async def test_the_quota_drops_to_zero_when_the_last_node_with_a_resource_is_gon
     await source.queue("all", "100%")
     source.beat("c2", 4000)
     source.beat("c3", 0, growth={"memory": 1}, resyncs={"capacity": 1})
-    async with source.running(source.targets, source.quotas):
+    async with source.running(source.quotas):
         await eventually(lambda: _has(source, "all", "4"))
         source.beat("c2", 0, resyncs={"capacity": 1})
         await eventually(lambda: _has(source, "all", "0"))
@@ -103,7 +101,7 @@ async def test_a_starting_agent_counts_the_resources_of_a_lost_cluster_as_zero(s
     source.beat("c2", 4000)
     source.beat("c3", 0, growth={"memory": 1}, resyncs={"capacity": 1})
     source.log.decide(ClusterLost(cluster="c2"), target="", source="")
-    async with source.running(source.targets, source.quotas):
+    async with source.running(source.quotas):
         await eventually(lambda: _has(source, "all", "0"))
 
 
@@ -111,7 +109,7 @@ async def test_a_missing_cluster_queue_permission_logs_no_warning(source, caplog
     await source.queue("all", "100%")
     source.refused = True
     source.beat("c2", 4000)
-    async with source.running(source.targets, source.quotas):
+    async with source.running(source.quotas):
         await settled()
         assert not [each for each in caplog.records if each.levelno >= logging.WARNING]
         source.refused = False
@@ -121,7 +119,7 @@ async def test_a_missing_cluster_queue_permission_logs_no_warning(source, caplog
 async def test_an_invalid_quota_annotation_is_logged_once(source, caplog):
     await source.queue("odd", "half")
     source.beat("c2", 4000)
-    async with source.running(source.targets, source.quotas):
+    async with source.running(source.quotas):
         await eventually(lambda: caplog.records)
         await settled()
         assert len([each for each in caplog.records if "ClusterQueue odd" in each.message]) == 1
@@ -133,7 +131,7 @@ async def test_a_cluster_queue_that_cannot_be_updated_does_not_block_other_queue
     await source.queue("odd", "100%", cpu="1e99")
     await source.queue("plain", "100%")
     source.beat("c2", 4000)
-    async with source.running(source.targets, source.quotas):
+    async with source.running(source.quotas):
         await eventually(lambda: _has(source, "plain", "4"))
         await settled()
     [lends, odd] = [each.message for each in caplog.records]
@@ -145,7 +143,7 @@ async def test_cluster_queue_quotas_do_not_shrink_while_a_starting_agent_lists_i
     await source.queue("all", "100%", cpu="12")
     source.beat("c2", 4000)
     source.beat("c3", 0)
-    async with source.running(source.targets, source.quotas):
+    async with source.running(source.quotas):
         await settled()
         assert await source.cpu("all") == "12"
         source.beat("c3", 0, resyncs={"capacity": 7})

@@ -2,8 +2,8 @@
 
 import contextlib
 
-from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined, ClusterLeft
+from mcs.log.target_heartbeats import TargetHeartbeats
 from tests.support.members import Log, running
 from tools.polling import eventually
 
