@@ -164,6 +164,20 @@ async def test_a_restarted_agent_changes_nothing_about_running_and_waiting_pods(
         assert await list_names(old.target) == ["c1-default-web"]
 
 
+async def test_a_restarted_agent_knows_why_a_pod_has_been_waiting_since_before_a_compaction():
+    async with old_federation() as old:
+        await old.do("create c1 default/huge cpu=1000 only=c2", "wait 10s")
+        await old.run_until_compacted()
+        await old.do("kill agent c1")
+        erased = {"status": {"conditions": None}}
+        await old.source.patch(PODS, "huge", erased, namespace="default", subresource="status")
+
+        await old.do("start agent c1", "wait 30s")
+
+        pod = await old.source.get(PODS, "huge", namespace="default")
+        assert any("c2" in each.message for each in pod.status.conditions)
+
+
 async def test_a_delegate_is_deleted_if_its_proxy_was_released_long_before_the_agent_returns(
     monkeypatch,
 ):
