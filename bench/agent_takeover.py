@@ -6,6 +6,9 @@ Each federation has two real control planes and eight imitated clusters, and eve
 away from NATS. The old log holds 60 hours of heartbeats, and 100 finished pods for each hour. Each
 round restarts a source's agent, and ends when the agent has renewed the Lease of a virtual node and
 a new remote pod is Running. The floor (baseline) is the same restart with a new log.
+
+A third federation holds the previous schema, which has no summaries. Its log has the worst age for
+that case: the last daily compaction is a day old.
 """
 
 from __future__ import annotations
@@ -15,11 +18,13 @@ import time
 from typing import Final, NamedTuple
 
 from bench.report import Report, median, parse_arguments, print_progress
+from mcs.events.frames import SCHEMA
 from tools.aging.federation import AgedFederation
 from tools.aging.history import RETENTION_HOURS, LogAge
 from tools.cluster.commands import BARE
 
 _IMITATED_CLUSTERS: Final = 8
+_LAST_SCHEMA_WITHOUT_SUMMARIES: Final = 20
 _NEW_LOG: Final = LogAge(hours=0.01, heartbeat_s=300, pods_per_hour=0)
 _NODE_LEASE: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/mcs-c2"
 _ANNOTATIONS: Final = {
@@ -63,8 +68,9 @@ async def measure_takeover(federation: AgedFederation, name: str) -> Takeover:
 async def measure_federation(age: LogAge, rounds: int) -> list[Takeover]:
     """Start a federation with a log of this age, and measure several takeovers."""
     print_progress(f"starting a federation with a log of {age.hours:.0f} hours")
+    policy = {"hold-schema": age.schema} if age.schema < SCHEMA else {}
     federation = AgedFederation(
-        "c1", "c2", age=age, imitated_clusters=_IMITATED_CLUSTERS, options=BARE
+        "c1", "c2", age=age, imitated_clusters=_IMITATED_CLUSTERS, options=BARE, policy=policy
     )
     async with federation:
         await federation.planes["c2"].add_nodes(2)
@@ -75,24 +81,17 @@ async def measure_federation(age: LogAge, rounds: int) -> list[Takeover]:
 async def main() -> None:
     """Compare the takeovers in an old federation with those in a new federation."""
     options = parse_arguments(__doc__, rounds=5)
-    rounds, hours = (
-        (3, RETENTION_HOURS / 10) if options.short else (options.rounds, RETENTION_HOURS)
-    )
-    new = await measure_federation(_NEW_LOG, rounds)
-    old = await measure_federation(LogAge(hours=hours), rounds)
+    rounds, scale = (3, 0.1) if options.short else (options.rounds, 1.0)
+    ages = {
+        "an old log": LogAge(hours=scale * RETENTION_HOURS),
+        "a held schema": LogAge(hours=scale * 24, schema=_LAST_SCHEMA_WITHOUT_SUMMARIES),
+    }
+    new_s, new_mb = map(median, zip(*await measure_federation(_NEW_LOG, rounds), strict=True))
     report = Report("agent_takeover")
-    report.add(
-        "takeover with an old log, median",
-        median([each.seconds for each in old]),
-        "s",
-        median([each.seconds for each in new]),
-    )
-    report.add(
-        "data read with an old log, median",
-        median([each.received_mb for each in old]),
-        "MB",
-        median([each.received_mb for each in new]),
-    )
+    for name, age in ages.items():
+        old_s, old_mb = map(median, zip(*await measure_federation(age, rounds), strict=True))
+        report.add(f"takeover with {name}, median", old_s, "s", new_s)
+        report.add(f"data read with {name}, median", old_mb, "MB", new_mb)
     report.show()
 
 

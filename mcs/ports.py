@@ -145,6 +145,9 @@ class EventLog(Protocol):
     async def last(self, stream: Stream, subject: str) -> StoredMessage | None:
         """Return the last message on `subject`, which may contain wildcards, or None."""
 
+    async def list_subjects(self, stream: Stream, pattern: str) -> list[str]:
+        """Return the sorted subjects that match a pattern and have a stored message."""
+
 
 class Storage(Protocol):
     """The disk storage of the log, which only the active scheduler trims."""

@@ -126,6 +126,10 @@ class ProcessLog(ABC):
         self._observer.read(self._process, subject)
         return await self._execute(lambda: self._log.last(stream, subject))
 
+    async def list_subjects(self, stream: Stream, pattern: str) -> list[str]:
+        """Return the sorted subjects that match a pattern and have a stored message."""
+        return await self._execute(lambda: self._log.list_subjects(stream, pattern))
+
     async def publish(self, subject: str, data: bytes) -> None:
         """Fail, because only the tunnel publishes messages, and no simulated user opens one."""
         raise NotImplementedError(f"the simulator does not deliver messages on {subject}")

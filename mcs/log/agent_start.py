@@ -41,11 +41,13 @@ class AgentStart(NamedTuple):
         federation: The position for federation-wide decisions, joins and heartbeats.
         pods: The position for the decisions about pods, and the observations of delegates.
         clusters: The clusters that joined before the position `federation`.
+        unsummarized: The number of stored observations after the position `federation`.
     """
 
     federation: StreamPositions = _BEGINNING
     pods: StreamPositions = _BEGINNING
     clusters: tuple[KnownCluster, ...] = ()
+    unsummarized: int = 0
 
 
 WHOLE_LOG: Final = AgentStart()
@@ -83,15 +85,20 @@ async def find_agent_start(
         Unavailable: The log did not respond, or was trimmed during the search.
     """
     infos = infos or {stream: await log.info(stream) for stream in Stream}
+    observations = infos[Stream.OBSERVATIONS]
     if sum(info.last - info.first + 1 for info in infos.values()) > SHORT_LOG_MESSAGES:
         newest = await log.last(Stream.DECISIONS, subjects.GLOBAL_DECISIONS)
         found = await search_backward(log, newest, _parse_summary) if newest else None
         if found is not None:
             position, summary = found
             pods = await _find_start_of_pods(log, summary.compaction, predecessor)
-            return AgentStart(federation=position, pods=pods, clusters=summary.clusters)
+            unsummarized = observations.last - position.observations
+            return AgentStart(position, pods, summary.clusters, unsummarized)
     compaction = await find_first_compaction(log) if infos[Stream.DECISIONS].first > 1 else None
-    return AgentStart(clusters=compaction.clusters if compaction is not None else ())
+    return AgentStart(
+        clusters=compaction.clusters if compaction is not None else (),
+        unsummarized=observations.last - observations.first + 1,
+    )
 
 
 def _parse_summary(

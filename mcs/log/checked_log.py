@@ -157,6 +157,10 @@ class IntegrityCheckedLog:
         """Return the last message on `subject`, or None."""
         return await self._log.last(stream, subject)
 
+    async def list_subjects(self, stream: Stream, pattern: str) -> list[str]:
+        """Return the sorted subjects that match a pattern and have a stored message."""
+        return await self._log.list_subjects(stream, pattern)
+
     async def check_integrity(self) -> Mapping[Stream, StreamInfo]:
         """Check that neither stream has lost messages, and return each stream's `StreamInfo`.
 

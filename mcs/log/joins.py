@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 
 from mcs.errors import BadFrame
@@ -20,7 +21,31 @@ async def find_joined_cluster(log: EventLog, name: str) -> KnownCluster | None:
     Raises:
         Unavailable: The log did not respond.
     """
-    subject = subjects.observation(name, subjects.CLUSTER)
+    if (
+        joined := await _read_last_join(log, subjects.observation(name, subjects.CLUSTER))
+    ) is not None:
+        return joined
+    compaction = await find_first_compaction(log)
+    clusters = compaction.clusters if compaction is not None else ()
+    return next((cluster for cluster in clusters if cluster.name == name), None)
+
+
+async def list_last_joins(log: EventLog) -> list[KnownCluster]:
+    """Return the last join of every cluster, except for the joins that were trimmed.
+
+    Raises:
+        Unavailable: The log did not respond.
+    """
+    pattern = subjects.observation("*", subjects.CLUSTER)
+    async with asyncio.TaskGroup() as tasks:
+        lookups = [
+            tasks.create_task(_read_last_join(log, subject))
+            for subject in await log.list_subjects(Stream.OBSERVATIONS, pattern)
+        ]
+    return [cluster for lookup in lookups if (cluster := lookup.result()) is not None]
+
+
+async def _read_last_join(log: EventLog, subject: str) -> KnownCluster | None:
     joined = await log.last(Stream.OBSERVATIONS, subject)
     with suppress(BadFrame):
         if joined is not None:
@@ -34,11 +59,15 @@ async def find_joined_cluster(log: EventLog, name: str) -> KnownCluster | None:
             frame, _ = codec.decode_observation(subject, joined.data)
             for event in frame.events:
                 if isinstance(event, ClusterJoined):
-                    epoch = joined.sequence
-                    return KnownCluster(name=name, uid=event.uid, key=event.key, epoch=epoch)
-    compaction = await find_first_compaction(log)
-    clusters = compaction.clusters if compaction is not None else ()
-    return next((cluster for cluster in clusters if cluster.name == name), None)
+                    return KnownCluster(
+                        name=frame.cluster,
+                        uid=event.uid,
+                        key=event.key,
+                        epoch=joined.sequence,
+                        roles=event.roles,
+                        kubernetes=event.kubernetes,
+                    )
+    return None
 
 
 async def find_public_key(log: EventLog, cluster: str) -> str:

@@ -8,7 +8,7 @@ cluster is removed. A join by another cluster is probably caused by a wrong kube
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -23,6 +23,7 @@ from mcs.log.agent_start import WHOLE_LOG, AgentStart
 from mcs.log.backward_search import search_backward
 from mcs.log.cluster_status import ClusterRemoval
 from mcs.log.consumer import StreamConsumer
+from mcs.log.joins import list_last_joins
 from mcs.ports import EventLog, StoredMessage, Stream
 from mcs.runtime.timestamps import format_metav1_micro_time
 from mcs.settings import TARGET
@@ -30,6 +31,8 @@ from mcs.settings import TARGET
 # The maximum number of epochs to remember for one cluster name. Without this limit, a faulty agent
 # that keeps joining with a different cluster uid would use unbounded memory.
 MAX_EPOCHS: Final = 32
+# Reading this many heartbeats takes about as long as the requests that look up every cluster.
+MAX_UNSUMMARIZED_MESSAGES: Final = 5000
 
 Listener = Callable[[str], None]
 """A callback that gets the name of a cluster that joined or sent a heartbeat. It must not block."""
@@ -38,8 +41,8 @@ Listener = Callable[[str], None]
 class AgentEpoch(msgspec.Struct):
     """One epoch of a cluster's agent, with its last heartbeat.
 
-    If the join was trimmed from the log, the uid is unknown and the cluster is assumed to be a
-    target.
+    If the join was not read, the uid is unknown. The cluster is then assumed to be a target, unless
+    an earlier epoch says otherwise.
     """
 
     number: int
@@ -61,13 +64,7 @@ class TargetHeartbeats:
         self._epochs: dict[str, list[AgentEpoch]] = {}
         self._seen_ns: dict[str, int] = {}
         self._listeners: list[Listener] = []
-        self._earlier_clusters = start.clusters
-        self._consumer = StreamConsumer(
-            log,
-            Stream.OBSERVATIONS,
-            subjects.observation("*", subjects.CLUSTER),
-            after=start.federation.observations,
-        )
+        self._start = start
 
     def subscribe(self, listener: Listener) -> None:
         """Register a listener for all later joins and heartbeats."""
@@ -79,16 +76,19 @@ class TargetHeartbeats:
         Raises:
             LogLost: The log was replaced or has lost messages.
         """
-        for cluster in self._earlier_clusters:
+        clusters, after = await self._choose_start()
+        for cluster in clusters:
             # A summary records epoch 0 for a cluster that was removed. This class considers only
             # epoch numbers above 0, so use 1 for such a cluster.
             epoch = AgentEpoch(max(cluster.epoch, 1), cluster.uid, TARGET in cluster.roles)
             self._epochs[cluster.name] = [epoch]
+        subject = subjects.observation("*", subjects.CLUSTER)
+        consumer = StreamConsumer(self._log, Stream.OBSERVATIONS, subject, after=after)
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._consumer.run(self._fold))
-            await self._consumer.caught_up.wait()
+            tasks.create_task(consumer.run(self._fold))
+            await consumer.caught_up.wait()
             async with asyncio.TaskGroup() as lookups:
-                for cluster in self._earlier_clusters:
+                for cluster in clusters:
                     is_target = TARGET in cluster.roles and not cluster.removed
                     if is_target and self.get_heartbeat(cluster.name) is None:
                         lookups.create_task(self._look_up_heartbeat(cluster))
@@ -129,8 +129,28 @@ class TargetHeartbeats:
         seen_ns = self._seen_ns.get(cluster_name)
         return format_metav1_micro_time(seen_ns / 1e9) if seen_ns else ""
 
+    async def _choose_start(self) -> tuple[Sequence[KnownCluster], int]:
+        """Return the clusters that have joined up to some observation, and its sequence.
+
+        That is normally the position of the last summary. The summary is old if no scheduler is
+        active or if its schema is old. Looking up each cluster's last join is then cheaper than
+        reading all heartbeats since the summary.
+        """
+        summarized = self._start.clusters, self._start.federation.observations
+        if self._start.unsummarized <= MAX_UNSUMMARIZED_MESSAGES:
+            return summarized
+        last = (await self._log.info(Stream.OBSERVATIONS)).last
+        clusters = {cluster.name: cluster for cluster in self._start.clusters}
+        for joined in await list_last_joins(self._log):
+            known = clusters.get(joined.name)
+            # If two clusters have used a name, only the order of all joins shows which one owns it.
+            if known is not None and not known.removed and known.uid != joined.uid:
+                return summarized
+            clusters[joined.name] = joined
+        return list(clusters.values()), last
+
     async def _look_up_heartbeat(self, cluster: KnownCluster) -> None:
-        """Find the last heartbeat of a cluster that has sent none since the summary."""
+        """Find the last heartbeat of a cluster that has sent none since the start position."""
 
         def parse(stored: StoredMessage, _: StoredMessage | None) -> ClusterHeartbeat | None:
             with suppress(BadFrame):
@@ -187,7 +207,7 @@ class TargetHeartbeats:
         for epoch in epochs:
             if epoch.number == number:
                 return epoch
-        unknown = AgentEpoch(number=number)
+        unknown = AgentEpoch(number=number, is_target=epochs[-1].is_target if epochs else True)
         if not epochs or number > epochs[-1].number:
             _append(epochs, unknown)
         return unknown

@@ -277,6 +277,11 @@ class MemoryLog:
         """Return the last message on `subject`, or None."""
         return (await self._stream(stream)).last_on(subject)
 
+    async def list_subjects(self, stream: Stream, pattern: str) -> list[str]:
+        """Return the sorted subjects that match a pattern and have a stored message."""
+        stored = {message.subject for message in (await self._stream(stream)).messages}
+        return sorted(subject for subject in stored if matches(pattern, subject))
+
     async def trim(self, stream: Stream, first: int) -> None:
         """Remove the messages before sequence `first`."""
         await self._stream(stream)

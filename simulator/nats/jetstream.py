@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import json
+from collections import Counter
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
@@ -16,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 from mcs.adapters.nats.append_limits import get_stream_for_subject
 from mcs.adapters.nats.jetstream_api import IDENTITY_KEY, MESSAGE_NOT_FOUND, STREAM_NOT_FOUND
 from mcs.errors import AppendRejected, BadSubject
+from mcs.events.subjects import matches
 from mcs.ports import StoredMessage, Stream
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.stream import MemoryStream
@@ -143,7 +145,9 @@ class MemoryJetStream:
                 if stream is None:
                     return build_error(STREAM_NOT_FOUND, "stream not found")
                 return (
-                    _describe_stream(stream) if api[1] == "INFO" else _get_message(stream, request)
+                    _describe_stream(stream, request)
+                    if api[1] == "INFO"
+                    else _get_message(stream, request)
                 )
             case ["STREAM", "PURGE", name]:
                 self._broker.trim(Stream(name), request["seq"])
@@ -189,12 +193,15 @@ def build_error(code: int, text: str) -> JsonResponse:
     return {"error": {"code": 400, "err_code": code, "description": text}}
 
 
-def _describe_stream(stream: MemoryStream) -> JsonResponse:
-    state = {
+def _describe_stream(stream: MemoryStream, request: Mapping[str, Any]) -> JsonResponse:
+    state: JsonResponse = {
         "messages": len(stream.messages) - stream.lacks,
         "first_seq": stream.first if stream.last else 0,
         "last_seq": stream.last,
     }
+    if pattern := request.get("subjects_filter"):
+        subjects = (message.subject for message in stream.messages)
+        state["subjects"] = Counter(each for each in subjects if matches(pattern, each))
     return {"config": {"metadata": {IDENTITY_KEY: stream.identity}}, "state": state}
 
 

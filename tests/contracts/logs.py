@@ -133,6 +133,9 @@ class Exported:
     async def last(self, stream: Stream, subject: str) -> StoredMessage | None:
         return await (await self._export()).last(stream, subject)
 
+    async def list_subjects(self, stream: Stream, pattern: str) -> list[str]:
+        return await (await self._export()).list_subjects(stream, pattern)
+
     async def close(self) -> None:
         for each in self._exports:
             await each.close()

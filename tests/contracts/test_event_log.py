@@ -332,6 +332,19 @@ async def test_info_returns_the_first_and_last_sequence(stored_world):
         assert await log.info(OBS) == StreamInfo(first=4, last=4, identity=identity)
 
 
+async def test_the_subjects_that_match_a_pattern_can_be_listed(stored_world):
+    async with stored_world as world:
+        log = await world.connect()
+        assert await log.list_subjects(OBS, "mcs.obs.*.cluster") == []
+        for subject in ("c3.cluster", "c2.cluster", "c2.proxy", "c1.cluster", "c2.cluster"):
+            await observe(log, b"1", subject=f"mcs.obs.{subject}")
+        await world.trim(OBS, 2)
+
+        listed = await log.list_subjects(OBS, "mcs.obs.*.cluster")
+
+        assert listed == ["mcs.obs.c1.cluster", "mcs.obs.c2.cluster"]
+
+
 async def test_a_message_can_be_looked_up_by_sequence_or_as_the_last_on_a_subject(stored_world):
     async with stored_world as world:
         log = await world.connect()

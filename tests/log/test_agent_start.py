@@ -56,7 +56,9 @@ async def test_a_short_log_is_read_from_its_beginning_without_a_search():
     broker = await build_old_log(hours=1)
     log = CountedLog(broker.connect())
 
-    assert await find_agent_start(log) == WHOLE_LOG
+    start = await find_agent_start(log)
+
+    assert start.federation == start.pods == StreamPositions(0, 0)
     assert log.traffic.messages == 0
 
 

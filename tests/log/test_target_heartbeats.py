@@ -3,7 +3,10 @@
 import contextlib
 
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined, ClusterLeft
-from mcs.log.target_heartbeats import TargetHeartbeats
+from mcs.events.summaries import KnownCluster
+from mcs.log.agent_start import find_agent_start
+from mcs.log.target_heartbeats import MAX_UNSUMMARIZED_MESSAGES, TargetHeartbeats
+from tests.support.log_traffic import CountedLog
 from tests.support.members import Log, running
 from tools.polling import eventually
 
@@ -102,3 +105,40 @@ async def test_memory_is_bounded_if_a_faulty_agent_reports_many_uids_and_epochs(
     async with world.read() as targets:
         assert targets.get_heartbeat("c2").nodes == 7
         assert max(map(len, targets._epochs.values())) <= 32
+
+
+async def read_targets(log, *start):
+    targets = TargetHeartbeats(log, *start)
+    async with running(targets):
+        await eventually(targets.caught_up.is_set)
+    return targets.get_current_targets({})
+
+
+async def test_without_a_recent_summary_the_clusters_are_looked_up_instead_of_read():
+    world = World()
+    world.beat(world.join("silent", "k1"), 1, "silent")
+    world.beat(world.join("source", "k3", roles=("source",)), 1, "source")
+    epoch = world.join()
+    for nodes in range(MAX_UNSUMMARIZED_MESSAGES):
+        world.beat(epoch, nodes)
+    world.join()
+    log = CountedLog(world.log.broker.connect())
+
+    targets = await read_targets(log, await find_agent_start(log))
+
+    assert log.traffic.messages < 1000
+    assert sorted(targets) == ["c2", "silent"]
+    assert targets == await read_targets(log)
+
+
+async def test_without_a_recent_summary_a_name_still_belongs_to_the_cluster_that_joined_first():
+    world = World()
+    epoch = world.join()
+    for _ in range(MAX_UNSUMMARIZED_MESSAGES):
+        world.beat(epoch, 3)
+    world.beat(world.join(uid="other"), 99)
+    log = world.log.broker.connect()
+    owner = KnownCluster(name="c2", uid="k2", epoch=epoch, roles=("target",))
+    start = (await find_agent_start(log))._replace(clusters=(owner,))
+
+    assert (await read_targets(log, start))["c2"].nodes == 3

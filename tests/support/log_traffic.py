@@ -48,6 +48,10 @@ class CountedLog:
         await self._request()
         return self._count(await self._log.last(stream, subject))
 
+    async def list_subjects(self, stream, pattern):
+        await self._request()
+        return await self._log.list_subjects(stream, pattern)
+
     async def _request(self):
         self.traffic.requests += 1
         if self._round_trip_s:

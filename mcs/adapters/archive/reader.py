@@ -177,6 +177,12 @@ class ExportedEventLog:
                     return stored
         return None
 
+    async def list_subjects(self, stream: Stream, pattern: str) -> list[str]:
+        """Return the sorted subjects that match a pattern and have a stored message."""
+        segments = self.get_exported_stream(stream).segments
+        stored = {message.subject for segment in segments for message in self.messages(segment)}
+        return sorted(subject for subject in stored if matches(pattern, subject))
+
     async def close(self) -> None:
         """Close the log and its readers."""
         self.closed = True

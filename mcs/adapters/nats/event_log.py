@@ -217,6 +217,11 @@ class JetStream:
         """Return the last message that matches a subject, or None if no message matches."""
         return await get_last_message_on_subject(self.connection, stream, subject)
 
+    async def list_subjects(self, stream: Stream, pattern: str) -> list[str]:
+        """Return the sorted subjects that match a pattern and have a stored message."""
+        info = await fetch_stream_info(self.connection, stream, subjects=pattern)
+        return sorted(info.state.subjects or ())
+
     async def trim(self, stream: Stream, first: int) -> None:
         """Remove the messages before sequence `first` from a stream."""
         response = await call_jetstream_api(
