@@ -167,10 +167,15 @@ async def _list_plan_warnings(
     Raises:
         BadSettings: A scheduler cannot hold the event schema that its settings name.
     """
-    schedulers = _collect_schedulers(planned)
+    schema_warnings = await review_schema_change(
+        _collect_schedulers(planned),
+        folder,
+        is_installed=any(SCHEDULER_APP in site.deployments for site in sites),
+        shares_storage=options.share_storage,
+    )
     return [
         *list_option_warnings(options, sites, _list_known_clusters(sites, folder)),
-        *await review_schema_change(schedulers, folder, shares_storage=options.share_storage),
+        *schema_warnings,
     ]
 
 

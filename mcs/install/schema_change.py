@@ -15,7 +15,7 @@ from mcs.deployment.settings_variables import (
     WEIGHT_VARIABLE,
 )
 from mcs.durations import parse_duration_ns
-from mcs.errors import BadSettings, LogError, NoSuchMoment
+from mcs.errors import BadSettings, McsError, NoSuchMoment
 from mcs.events.decisions import DEFAULT_POLICY, Policy
 from mcs.events.features import get_features
 from mcs.events.frames import SCHEMA
@@ -65,9 +65,19 @@ def get_held_schema(variables: Mapping[str, str]) -> int:
 
 
 async def review_schema_change(
-    schedulers: SchedulerVariables, folder: CredentialsFolder, *, shares_storage: bool = False
+    schedulers: SchedulerVariables,
+    folder: CredentialsFolder,
+    *,
+    is_installed: bool = True,
+    shares_storage: bool = False,
 ) -> list[str]:
     """Return warnings about the planned schedulers that will make a rollback impossible.
+
+    Args:
+        schedulers: The planned schedulers.
+        folder: The credentials for reading the log.
+        is_installed: Whether one of the clusters already runs a scheduler.
+        shares_storage: Whether the command has the option `--share-storage`.
 
     Raises:
         BadSettings: A scheduler cannot hold its schema, or an option needs a newer schema.
@@ -78,6 +88,9 @@ async def review_schema_change(
     for variables in schedulers.values():
         if held := get_held_schema(variables):
             _check_hold(held, active, variables, shares_storage=shares_storage)
+    # Before the first installation on an administrator's own NATS server, no streams exist.
+    if active is None and not is_installed:
+        return []
     return list(_list_warnings(schedulers, active))
 
 
@@ -90,7 +103,7 @@ async def _read_active_schema(folder: CredentialsFolder) -> int | None:
             return (await history.at()).schema
     except NoSuchMoment:
         return 0
-    except (BadSettings, LogError):
+    except McsError:
         # `mcs install` also repairs NATS and creates the streams, so it must be able to continue.
         return None
 

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from mcs.app.log_source import LogSource
-from mcs.errors import BadSettings, NotReady
+from mcs.errors import BadSettings, NotFound, NotReady
 from mcs.events import SCHEMA
 from mcs.events.held_schemas import HOLD_VALUE, HOLD_VARIABLE
 from mcs.install import members
@@ -99,6 +99,14 @@ async def test_an_unreadable_log_does_not_stop_a_repair(tmp_path, monkeypatch):
     (warning,) = await review()
 
     assert "cannot be read yet" in warning
+    assert await review(is_installed=False) == []
+
+
+async def test_a_failed_port_forward_to_a_deleted_nats_server_does_not_stop_a_repair(monkeypatch):
+    failure = Mock(side_effect=NotFound("no pod nats-0"))
+    monkeypatch.setattr("mcs.install.schema_change.connect_as_operator", failure)
+
+    assert await review(f"{HOLD_VALUE}=20") == []
 
 
 @pytest.mark.parametrize(

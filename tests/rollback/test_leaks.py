@@ -20,7 +20,7 @@ from mcs.testing.snapshots import MemorySnapshots
 from mcs.testing.virtual_time import VirtualClock, run_virtually
 from simulator import clusters
 from simulator.campaign import suppress_logging
-from simulator.plan import Upgrade
+from simulator.plan import EnableFairSharing, Upgrade
 from simulator.plan_generator import generate_plan
 from simulator.runner import run
 from tests.promises import RELEASES
@@ -62,7 +62,10 @@ def simulate(seed, schema):
     if schema == 10:
         # The scheduler refuses these options, and it holds this schema only in an existing log.
         older = tuple(replace(each, schema=schema) for each in plan.clusters)
-        plan = plan.replace(fair_sharing=False, weights={}, restart_after_s=45, clusters=older)
+        workload = tuple(each for each in workload if not isinstance(each, EnableFairSharing))
+        plan = plan.replace(
+            workload=workload, fair_sharing=False, weights={}, restart_after_s=45, clusters=older
+        )
     # The run may end early, because some invariants hold only with the features of later schemas.
     with suppress_logging():
         result = run(plan, keep_trace=True)

@@ -149,3 +149,6 @@ async def test_a_hold_reopens_the_way_back_after_a_trim_has_closed_it(tmp_path, 
         for version in (release, THIS):
             verified = await site.run(version, "verify", "-o", "json")
             assert json.loads(verified.stdout)["differences"] == []
+            assert verified.returncode == 8, (
+                "the cycles after a return to a schema are not recomputed"
+            )
