@@ -34,7 +34,8 @@ from tools.servers.partitionable_link import PartitionableLink
 _ROUND_TRIP_S: Final = 0.07
 _STATUS: Final = "status"
 _WHY: Final = "why POD"
-_COMMANDS: Final = (_WHY, "log POD", "history POD", "log --tail 20")
+# A shorter tail would consist of other kinds of events in each log, which need different lookups.
+_COMMANDS: Final = (_WHY, "log POD", "history POD", "log --tail 1000")
 
 
 class StoredLog(NamedTuple):
