@@ -276,6 +276,13 @@ class Archive(Protocol):
             BadSettings: The snapshot cannot be written.
         """
 
+    async def replace_recent_snapshot(self, name: str, data: bytes) -> None:
+        """Store a snapshot from near the end of the archived log, and remove the previous one.
+
+        Raises:
+            BadSettings: The snapshot cannot be written.
+        """
+
     async def add(self, stream: Stream, messages: Sequence[StoredMessage]) -> None:
         """Append a stream's next messages to the archive, without a gap after the last one.
 

@@ -211,7 +211,8 @@ class ExportedEventLog:
 class ExportedSnapshotStore:
     """A read-only implementation of `mcs.ports.Snapshots` for an export folder.
 
-    It holds at most one snapshot: the base from which the export of a trimmed log starts.
+    It holds the base from which the export of a trimmed log starts, and a recent snapshot. The
+    manifest does not list the recent snapshot, because readers validate it against the log.
     """
 
     def __init__(self, folder: Path, base: str) -> None:
@@ -219,8 +220,8 @@ class ExportedSnapshotStore:
         self._base = base
 
     async def names(self) -> list[str]:
-        """Return the name of the base snapshot, or an empty list if there is no base."""
-        return [self._base] if self._base else []
+        """Return the names of the recent snapshot and of the base, if the export has them."""
+        return [*list_recent_snapshots(self._folder), *([self._base] if self._base else [])]
 
     async def load(self, name: str) -> bytes:
         """Read and decompress a snapshot.
@@ -323,6 +324,11 @@ class ExportedStreamReader:
         except TimeoutError:
             return []
         raise Unavailable("the reader was closed")
+
+
+def list_recent_snapshots(folder: Path) -> list[str]:
+    """Return the names of the snapshots in an export other than its base, newest first."""
+    return sorted((path.stem for path in folder.glob("decision-[0-9]*.gz")), reverse=True)
 
 
 def find_export_segment(exported_stream: ExportedStream, sequence: int) -> ExportSegment:

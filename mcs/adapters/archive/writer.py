@@ -42,7 +42,7 @@ from mcs.adapters.archive.format import (
     format_utc,
     read_manifest,
 )
-from mcs.adapters.archive.reader import find_export_segment, read_segment
+from mcs.adapters.archive.reader import find_export_segment, list_recent_snapshots, read_segment
 from mcs.adapters.archive.segment import ExportSegmentBuffer
 from mcs.durations import SECOND_NS
 from mcs.errors import BadSettings, LogLost
@@ -62,7 +62,7 @@ SEGMENT_MESSAGES: Final = 20_000
 TEMPORARY_SUFFIX: Final = ".part"
 _SEGMENT_NAME: Final = re.compile(r"(observations|decisions)-\d{12,}-\d{12,}\.jsonl\.gz")
 _DATA_FILE_NAME: Final = re.compile(rf"{_SEGMENT_NAME.pattern}|base-\d{{12,}}\.gz")
-_TEMPORARY_NAME: Final = re.compile(rf"({_DATA_FILE_NAME.pattern})\.part")
+_TEMPORARY_NAME: Final = re.compile(rf"({_DATA_FILE_NAME.pattern}|decision-\d{{12,}}\.gz)\.part")
 LOCK_FILE: Final = "lock"
 # The manifest grows with the age of the export. During a run, it is therefore saved only after one
 # new segment for every this many listed segments, which keeps the cost of a segment constant. A
@@ -204,6 +204,14 @@ class ExportFolderWriter:
         with translate_write_errors(self.folder):
             self._write(f"{name}.gz", packed)
             self._write_manifest(base=name)
+
+    async def replace_recent_snapshot(self, name: str, data: bytes) -> None:
+        """Write a snapshot from near the end of the export, and remove the previous one."""
+        packed = await asyncio.to_thread(gzip.compress, data)
+        with translate_write_errors(self.folder):
+            self._write(f"{name}.gz", packed)
+            for previous in set(list_recent_snapshots(self.folder)) - {name}:
+                (self.folder / f"{previous}.gz").unlink()
 
     async def add(self, stream: Stream, messages: Sequence[StoredMessage]) -> None:
         """Buffer the next messages of a stream, and write a file whenever the buffer is full."""

@@ -24,7 +24,11 @@ from mcs.errors import BadSnapshot, LogLost, NewerFormat, Unavailable
 from mcs.events.frames import digest
 from mcs.log.reader import read_timestamp_ns
 from mcs.log.snapshot_format import decode_snapshot_header
-from mcs.log.snapshots import check_snapshot_matches_log, format_snapshot_name
+from mcs.log.snapshots import (
+    check_snapshot_matches_log,
+    format_snapshot_name,
+    parse_snapshot_sequence,
+)
 from mcs.ports import (
     Archive,
     ArchivedStreamSummary,
@@ -172,7 +176,30 @@ async def copy_log_to_archive(
     copied = []
     for stream, info in ends.items():
         copied.append(await _copy(log, archive, stream, info, progress))
+    if snapshots is not None:
+        await _add_recent_snapshot(archive, snapshots, ends[Stream.DECISIONS])
     return tuple(copied)
+
+
+async def _add_recent_snapshot(
+    archive: Archive, snapshots: Snapshots, decisions: StreamInfo
+) -> None:
+    """Copy the newest snapshot, so that queries about the export's end need not fold all of it."""
+    try:
+        # A reader validates a snapshot against the next decision, which must be in the archive.
+        sequences = {name: parse_snapshot_sequence(name) for name in await snapshots.names()}
+        usable = [name for name in sequences if decisions.first <= sequences[name] < decisions.last]
+        if usable:
+            newest = max(usable, key=sequences.__getitem__)
+            name = format_snapshot_name(sequences[newest], base=False)
+            await archive.replace_recent_snapshot(name, await snapshots.load(newest))
+    except (BadSnapshot, Unavailable) as error:
+        _logger.warning(
+            "the newest snapshot could not be copied to %s (%s), so queries on the export are "
+            "slower until the next export",
+            archive.place,
+            error,
+        )
 
 
 async def _add_base(archive: Archive, snapshots: Snapshots | None) -> None:

@@ -24,7 +24,7 @@ def small_budgets(monkeypatch):
     monkeypatch.setattr("mcs.query.pods.recent_log._BUDGET_SEQUENCES_IN_EXPORT", 200)
 
 
-async def test_a_recent_pod_is_read_from_as_few_files_of_a_five_times_older_export(
+async def test_a_pod_is_explained_from_as_few_files_of_a_five_times_older_export(
     tmp_path, monkeypatch
 ):
     files = []
@@ -42,6 +42,8 @@ async def test_a_recent_pod_is_read_from_as_few_files_of_a_five_times_older_expo
             files.clear()
             found = await history.pod_history("default/deleted")
             assert [entry async for entry in history.events(pod="default/recent")]
+            assert await history.explain("default/recent")
+            assert await history.explain("default/long-running")
             counts.append(len(files))
             expected = await read_histories_from_whole_log(history, "deleted")
         assert history_to_json(found[0])["steps"] == expected[0]["steps"]
