@@ -138,8 +138,8 @@ class SchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
         retry_s: The delay before an append that got no response is retried.
         snapshot_every_s: The interval between snapshots. 0 disables snapshots.
         snapshot_messages: The number of messages after which a snapshot is taken early.
-        snapshots_kept: The number of snapshots to keep. One may be damaged, and another may be
-            newer than a log that lost its last messages.
+        snapshots_kept: The number of recent snapshots to keep. One may be damaged, and another may
+            be newer than a log that lost its last messages.
         keep_s: Events are retained for this long, and then until the next compaction.
         log_limit_bytes: The size limit of the log, or 0 for no limit. Above 80 % of the limit,
             events are retained for less than `keep_s`.

@@ -29,6 +29,12 @@ from mcs.projections.state import RULES, State
 from mcs.settings import SchedulerSettings
 
 _BASE_PREFIX: Final = "base-"
+# A query about the past folds the log from the last snapshot before its time. The gap between two
+# snapshots may be this many times as long as the part of the log after the gap. The cost of a query
+# thus depends on how far back it looks, and a day needs fewer than ten snapshots.
+_MAX_GAP_FACTOR: Final = 3
+# Folding this many decisions is cheap, so a shorter gap needs no snapshot.
+_MIN_GAP_DECISIONS: Final = 200
 _logger = logging.getLogger(__name__)
 
 
@@ -46,6 +52,29 @@ def parse_snapshot_sequence(name: str) -> int:
     """Parse the last decision sequence from a snapshot's name, or return -1 for other names."""
     match = re.fullmatch(r"(?:base|decision)-(\d+)", name)
     return int(match[1]) if match else -1
+
+
+def list_surplus_snapshots(names: list[str], newest_kept: int) -> list[str]:
+    """Return the snapshots to delete, so that the gaps between the others widen with their age.
+
+    Args:
+        names: All snapshots, the most recently saved first.
+        newest_kept: The number of recent snapshots that are always kept, like every base.
+    """
+    ordinary = [name for name in names if parse_base_snapshot_sequence(name) is None]
+    newest = parse_snapshot_sequence(names[0]) if names else 0
+    sequences = {0, *map(parse_snapshot_sequence, names)}
+    surplus = []
+    for name in ordinary[newest_kept:]:
+        sequence = parse_snapshot_sequence(name)
+        if 0 < sequence < newest:
+            older = max(each for each in sequences if each < sequence)
+            newer = min(each for each in sequences if each > sequence)
+            if newer - older > max(_MIN_GAP_DECISIONS, _MAX_GAP_FACTOR * (newest - newer)):
+                continue
+            sequences.discard(sequence)
+        surplus.append(name)
+    return surplus
 
 
 class SchedulerStartingState(NamedTuple):
@@ -133,7 +162,7 @@ async def find_matching_snapshot(
 
 
 class Snapshotter:
-    """A background writer of periodic snapshots, which keeps only the newest few."""
+    """A background writer of periodic snapshots, which keeps the newest and a few older ones."""
 
     def __init__(
         self,
@@ -149,6 +178,7 @@ class Snapshotter:
         self._streams: Mapping[Stream, StreamInfo] = {}
         self._position = 0
         self._interval_start_s = 0.0
+        self._elapsed_ms = 0
         self._saving: set[asyncio.Task[None]] = set()
         self._saving_base: asyncio.Task[None] | None = None
 
@@ -161,6 +191,7 @@ class Snapshotter:
         """Reset the timer and the message count that determine when the next snapshot is due."""
         self._streams = streams
         self._position = state.position
+        self._elapsed_ms = state.elapsed_ms
         self._interval_start_s = self._clock.monotonic()
 
     def save_if_due(self, state: State, *, base: bool = False) -> None:
@@ -197,10 +228,13 @@ class Snapshotter:
     def _is_due(self, state: State) -> bool:
         waited_s = self._clock.monotonic() - self._interval_start_s
         many = state.position - self._position >= self._settings.snapshot_messages
-        return many or waited_s >= self._settings.snapshot_every_s
+        # The log's time also counts the work of earlier processes. Without it, a scheduler that
+        # restarts within every interval would never save a snapshot.
+        logged_s = (state.elapsed_ms - self._elapsed_ms) / 1000
+        return many or max(waited_s, logged_s) >= self._settings.snapshot_every_s
 
     async def _save(self, snapshots: Snapshots, name: str, encoded: Awaitable[bytes]) -> None:
-        """Store and verify a snapshot, and delete the oldest snapshots. Errors are only logged."""
+        """Store and verify a snapshot, and delete surplus snapshots. Errors are only logged."""
         began_s = self._clock.monotonic()
         try:
             data = await encoded
@@ -209,12 +243,8 @@ class Snapshotter:
                 raise BadSnapshot("the snapshot that was read back differs from the one written")
             took_s = self._clock.monotonic() - began_s
             _logger.info("snapshot %s stored: %s in %.1f s", name, _format_size(len(data)), took_s)
-            kept = [
-                each
-                for each in await snapshots.names()
-                if parse_base_snapshot_sequence(each) is None
-            ]
-            for old in kept[self._settings.snapshots_kept :]:
+            names = await snapshots.names()
+            for old in list_surplus_snapshots(names, self._settings.snapshots_kept):
                 await snapshots.delete(old)
         except McsError as error:
             _logger.warning(

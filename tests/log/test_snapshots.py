@@ -1,6 +1,7 @@
 """Snapshots: saved at cycle boundaries, used only if they match the log."""
 
 import logging
+from itertools import pairwise
 
 import msgspec
 import pytest
@@ -8,7 +9,13 @@ import pytest
 from mcs.errors import BadSnapshot, LogLost, NewerFormat, Unavailable
 from mcs.log import snapshot_format
 from mcs.log.snapshot_format import decode_snapshot, encode_snapshot
-from mcs.log.snapshots import Snapshotter, load_newest_snapshot
+from mcs.log.snapshots import (
+    Snapshotter,
+    format_snapshot_name,
+    list_surplus_snapshots,
+    load_newest_snapshot,
+    parse_snapshot_sequence,
+)
 from mcs.ports import Stream
 from mcs.projections.state import RULES, State
 from mcs.settings import SchedulerSettings
@@ -355,6 +362,29 @@ async def test_only_the_newest_snapshots_are_kept():
         await kept.show(state)
 
     assert list(kept.store.bucket) == [name(state) for state in kept.states[4:6]]
+
+
+def test_a_few_older_snapshots_keep_the_cost_of_a_query_proportional_to_its_distance():
+    names, interval = [], 300
+    for number in range(1, 3 * 288):
+        newest = number * interval
+        names.insert(0, format_snapshot_name(newest, base=number % 288 == 0))
+        surplus = list_surplus_snapshots(names, 3)
+        names = [each for each in names if each not in surplus]
+
+        for newer, older in pairwise([*map(parse_snapshot_sequence, names), 0]):
+            assert newer - older <= max(interval, 3 * (newest - newer))
+        assert len(names) <= 12
+    assert sum(each.startswith("base-") for each in names) == 2
+
+
+async def test_a_scheduler_that_restarts_within_every_interval_still_saves_snapshots():
+    kept = Kept(snapshot_messages=10**9)
+    restored, current = kept.states[1], kept.states[-1]
+    kept.snapshotter.reset_snapshot_timer(restored, {})
+    current.elapsed_ms = restored.elapsed_ms + 100_000
+
+    assert await kept.show(current) == [name(current)]
 
 
 async def test_only_one_snapshot_is_saved_at_a_time():
