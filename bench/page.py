@@ -48,7 +48,8 @@ from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.decisions.cycle_frames import build_cycle_frames
 from mcs.events import subjects
 from mcs.events.decisions import SchedulerHeartbeat
-from mcs.log.reader import StreamPositions, fold
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold
 from mcs.log.snapshot_format import encode_snapshot
 from mcs.log.snapshots import format_snapshot_name
 from mcs.ports import StoredMessage, Stream

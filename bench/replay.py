@@ -21,7 +21,8 @@ import msgspec
 from bench.recorded import Recording, load_recording
 from bench.report import Report, median, parse_arguments, print_progress
 from mcs.events.frames import DecisionFrame, ObservationFrame
-from mcs.log.reader import StreamPositions, fold
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold
 from mcs.planning.what_if.recorder import WhatIfRecorder
 from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
 from mcs.ports import Stream

@@ -26,7 +26,8 @@ from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame
-from mcs.log.reader import StreamPositions, fold
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold
 from mcs.log.snapshot_format import decode_snapshot, encode_snapshot
 from mcs.log.snapshots import load_newest_snapshot
 from mcs.ports import EventLog, Stream, StreamInfo

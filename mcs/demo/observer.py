@@ -14,7 +14,8 @@ from mcs.demo.clusters import NAMESPACE, DemoCluster
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.pod_state import PROXY_STATES, get_pod_state
 from mcs.kubernetes.pods.pod_decoding import decode_pod
-from mcs.log.reader import StreamPositions, read_chronologically
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import read_chronologically
 from mcs.names import Keys
 from mcs.ports import Clock, EventLog, WatchEventType
 from mcs.testing.api_server import Json

@@ -17,10 +17,10 @@ from mcs.events.event import LogPosition
 from mcs.events.features import get_features
 from mcs.events.frames import DecisionFrame, digest
 from mcs.events.summaries import FederationSummary, KnownCluster
-from mcs.log.backward_search import search_backward
+from mcs.log.backward import search_backward
 from mcs.log.checked_log import StreamFingerprint
 from mcs.log.compactions import find_first_compaction
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.ports import EventLog, StoredMessage, Stream, StreamInfo
 
 SHORT_LOG_MESSAGES: Final = 1000
@@ -87,8 +87,8 @@ async def find_agent_start(
     infos = infos or {stream: await log.info(stream) for stream in Stream}
     observations = infos[Stream.OBSERVATIONS]
     if sum(info.last - info.first + 1 for info in infos.values()) > SHORT_LOG_MESSAGES:
-        newest = await log.last(Stream.DECISIONS, subjects.GLOBAL_DECISIONS)
-        found = await search_backward(log, newest, _parse_summary) if newest else None
+        subject = subjects.GLOBAL_DECISIONS
+        found = await search_backward(log, Stream.DECISIONS, subject, _parse_summary)
         if found is not None:
             position, summary = found
             pods = await _find_start_of_pods(log, summary.compaction, predecessor)

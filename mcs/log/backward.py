@@ -7,14 +7,18 @@ and reverse each window.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
-from typing import Final
+from typing import Final, TypeVar
 
+from mcs.errors import LogLost, Unavailable
+from mcs.log.positions import StreamPositions, get_chronological_key, read_log_beginning
 from mcs.log.ranges import read_message_range
-from mcs.log.reader import StreamPositions, get_chronological_key, read_log_beginning
 from mcs.log.search import find_last_sequence
 from mcs.ports import EventLog, StoredMessage, Stream
+
+T = TypeVar("T")
+MessageParser = Callable[[StoredMessage, StoredMessage | None], T | None]
 
 _FIRST_WINDOW: Final = 256
 # Each window costs several round trips, and a reader fetches up to 3,000 messages beyond the end of
@@ -49,6 +53,21 @@ async def read_backward(
     if subject and upto > after:
         last = await log.last(stream, subject)
         upto = min(upto, last.sequence if last else 0)
+    messages = _read_windows(log, stream, after=after, upto=upto, subject=subject, window=window)
+    async with aclosing(messages):
+        async for stored in messages:
+            yield stored
+
+
+async def _read_windows(
+    log: EventLog,
+    stream: Stream,
+    *,
+    after: int,
+    upto: int,
+    subject: str,
+    window: int = _FIRST_WINDOW,
+) -> AsyncGenerator[StoredMessage, None]:
     while upto > after:
         low = max(after, upto - window)
         reading = read_message_range(log, stream, after=low, upto=upto, subject=subject)
@@ -63,6 +82,39 @@ async def read_backward(
 def choose_next_window(window: int, count: int, wanted_count: int) -> int:
     """Return the size of a window for `wanted_count` messages, if the last one had `count`."""
     return min(window * wanted_count // max(1, count), window * _MAX_GROWTH, MAX_WINDOW)
+
+
+async def search_backward(
+    log: EventLog, stream: Stream, subject: str, parse: MessageParser[T]
+) -> T | None:
+    """Return the result of `parse` for the newest message on a subject that has a result.
+
+    `parse` receives a message, and the next message on the subject or None.
+
+    Raises:
+        LogLost: The log lost messages.
+        Unavailable: The log did not respond, or was trimmed during the search.
+    """
+    following = await log.last(stream, subject)
+    if following is None:
+        return None
+    if (result := parse(following, None)) is not None:
+        return result
+    info = await log.info(stream)
+    messages = _read_windows(
+        log, stream, after=info.first - 1, upto=following.sequence - 1, subject=subject
+    )
+    try:
+        async with aclosing(messages):
+            async for stored in messages:
+                if (result := parse(stored, following)) is not None:
+                    return result
+                following = stored
+    except LogLost as error:
+        if (await log.info(stream)).first > info.first:
+            raise Unavailable(f"{stream} was trimmed while being read") from error
+        raise
+    return None
 
 
 async def read_newest_first(

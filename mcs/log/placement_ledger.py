@@ -23,7 +23,7 @@ from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.log.agent_start import WHOLE_LOG, AgentStart
 from mcs.log.consumer import StreamConsumer
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.ports import EventLog, StoredMessage, Stream
 from mcs.projections.ledger import DelegateEvent, Ledger
 from mcs.projections.placement import Placement

@@ -22,11 +22,7 @@ import msgspec
 from mcs.errors import BadFrame, BadSettings, BeforeLog, LogLost, NoSuchMoment
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame
-from mcs.log.reader import (
-    StreamPositions,
-    read_newest_timestamp_ns,
-    read_timestamp_ns,
-)
+from mcs.log.positions import StreamPositions, read_newest_timestamp_ns, read_timestamp_ns
 from mcs.log.search import find_last_sequence
 from mcs.ports import EventLog, StoredMessage, Stream
 from mcs.text.amounts import format_clock_time

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.ports import EventLog, StoredMessage, Stream
 
 _WIDENING_FACTOR: Final = 16

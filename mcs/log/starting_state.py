@@ -6,7 +6,7 @@ that needs only the current state starts from the newest snapshot, which is much
 
 from __future__ import annotations
 
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.log.snapshots import find_matching_snapshot
 from mcs.ports import EventLog, Snapshots, Stream
 from mcs.projections.state import State

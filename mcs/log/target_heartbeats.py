@@ -20,7 +20,7 @@ from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
 from mcs.events.summaries import KnownCluster
 from mcs.log.agent_start import WHOLE_LOG, AgentStart
-from mcs.log.backward_search import search_backward
+from mcs.log.backward import search_backward
 from mcs.log.cluster_status import ClusterRemoval
 from mcs.log.consumer import StreamConsumer
 from mcs.log.joins import list_last_joins
@@ -153,6 +153,7 @@ class TargetHeartbeats:
         """Find the last heartbeat of a cluster that has sent none since the start position."""
 
         def parse(stored: StoredMessage, _: StoredMessage | None) -> ClusterHeartbeat | None:
+            self._seen_ns.setdefault(cluster.name, stored.time_ns)
             with suppress(BadFrame):
                 frame, _unknown = codec.decode_observation(stored.subject, stored.data)
                 # A later epoch may belong to another cluster that uses this name.
@@ -161,11 +162,9 @@ class TargetHeartbeats:
                     return next((e for e in events if isinstance(e, ClusterHeartbeat)), None)
             return None
 
-        epoch, heartbeat = self._epochs[cluster.name][0], None
+        epoch = self._epochs[cluster.name][0]
         subject = subjects.observation(cluster.name, subjects.CLUSTER)
-        if (newest := await self._log.last(Stream.OBSERVATIONS, subject)) is not None:
-            self._seen_ns.setdefault(cluster.name, newest.time_ns)
-            heartbeat = await search_backward(self._log, newest, parse)
+        heartbeat = await search_backward(self._log, Stream.OBSERVATIONS, subject, parse)
         # If all heartbeats were trimmed, the cluster keeps its virtual node without any capacity.
         unknown = ClusterHeartbeat(kubernetes=cluster.kubernetes)
         epoch.heartbeat = epoch.heartbeat or heartbeat or unknown

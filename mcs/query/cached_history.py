@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from mcs.log.points_in_time import ResolvedPointInTime, include_resulting_decisions
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.ports import Stream
 from mcs.projections.state import State
 from mcs.projections.timeline import Timeline

@@ -17,7 +17,7 @@ import msgspec
 
 from mcs.errors import BadSettings, BeforeLog, NoSuchMoment
 from mcs.log.backward import find_position_before
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.ports import EventLog, StoredMessage, Stream, StreamInfo
 
 _NUMBER: Final = r"\d{1,19}"

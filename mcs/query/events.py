@@ -14,10 +14,8 @@ from mcs.events.decisions import SchedulerHeartbeat
 from mcs.events.observations import ClusterHeartbeat, Ticked
 from mcs.log.backward import find_position_before, read_newest_first
 from mcs.log.points_in_time import ResolvedPointInTime
-from mcs.log.reader import (
-    StreamPositions,
-    read_chronologically,
-)
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import read_chronologically
 from mcs.ports import StoredMessage, Stream
 from mcs.query.event_position import (
     EventPosition,

@@ -13,7 +13,8 @@ from mcs.errors import BadFrame, BadSettings
 from mcs.events import SCHEMA, codec, subjects
 from mcs.events.checkpoints import Checkpoint
 from mcs.log.points_in_time import ResolvedPointInTime
-from mcs.log.reader import StreamPositions, read_chronologically
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import read_chronologically
 from mcs.names import PodKey
 from mcs.planning.ask.results import AskResult
 from mcs.planning.forecast import forecast_if_federation_is_small

@@ -11,8 +11,8 @@ from mcs.events import Decision, Observation, codec, subjects
 from mcs.events.decisions import PodPlaced
 from mcs.events.observations import PodGone
 from mcs.log.backward import read_backward
+from mcs.log.positions import StreamPositions
 from mcs.log.ranges import read_message_range
-from mcs.log.reader import StreamPositions
 from mcs.ports import StoredMessage, Stream
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader

@@ -22,8 +22,9 @@ from mcs.events.frames import digest
 from mcs.log.backward import find_position_before
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.points_in_time import ResolvedPointInTime
+from mcs.log.positions import StreamPositions
 from mcs.log.ranges import read_message_range
-from mcs.log.reader import FoldProgressCallback, StreamPositions, read_chronologically
+from mcs.log.reader import FoldProgressCallback, read_chronologically
 from mcs.ports import Clock, EventLog, StoredMessage, Stream
 from mcs.projections.state import State
 from mcs.query.progress import QueryProgress

@@ -15,7 +15,8 @@ from mcs.log.points_in_time import (
     parse_point_in_time,
     resolve_point_in_time,
 )
-from mcs.log.reader import StreamPositions, fold, read_newest_timestamp_ns, read_timestamp_ns
+from mcs.log.positions import StreamPositions, read_newest_timestamp_ns, read_timestamp_ns
+from mcs.log.reader import fold
 from mcs.log.starting_state import load_starting_state
 from mcs.ports import Clock, EventLog, Snapshots, Stream
 from mcs.projections.state import State

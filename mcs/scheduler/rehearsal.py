@@ -17,7 +17,7 @@ from mcs.decisions.cycle import compute_cycle_decisions
 from mcs.errors import Unavailable
 from mcs.events.decisions import PodPlaced
 from mcs.log.merged_streams import MergedStreams
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.log.starting_state import load_starting_state
 from mcs.ports import Clock, EventLog, Snapshots
 from mcs.projections.state import DecodedDecision, Listener, State

@@ -22,7 +22,8 @@ from mcs.events.frames import DecisionFrame
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined, ResyncCompleted, ResyncStarted
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.log.reader import StreamPositions, fold, read_chronologically
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold, read_chronologically
 from mcs.log.target_heartbeats import TargetHeartbeats
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener

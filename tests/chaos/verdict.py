@@ -12,7 +12,7 @@ from mcs.decisions.cycle import compute_cycle_decisions
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.kubernetes.pods.proxy import is_proxy_spec
 from mcs.kubernetes.status.scheduled_condition import WAITING_FOR_CLUSTER
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.names import CLOCK, OPERATOR
 from mcs.ports import Stream
 from tests.chaos.ack_recorder import digest_of

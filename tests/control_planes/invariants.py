@@ -15,7 +15,7 @@ from mcs.events.decisions import (
     SchedulerClaimed,
 )
 from mcs.log.merged_streams import MergedStreams
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.projections.state import State
 from tests.control_planes.replayed_log import StrictChecker
 

@@ -10,7 +10,7 @@ import contextlib
 from mcs.adapters.process.clock import SystemClock
 from mcs.events.decisions import PodPlaced
 from mcs.log.merged_streams import MergedStreams
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.projections.state import State
 from simulator.checkers.replay import ReplayChecker
 from simulator.checkers.violations import Violations

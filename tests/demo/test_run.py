@@ -18,7 +18,8 @@ from mcs.demo.run import DemoSettings, play_demo
 from mcs.demo.scenarios import SCENARIOS_S, STEP_S
 from mcs.errors import Unavailable
 from mcs.events.decisions import PodPlaced
-from mcs.log.reader import StreamPositions, fold, read_chronologically
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold, read_chronologically
 from mcs.projections.state import State
 from mcs.testing.nats_server import SERVER_LOG, embedded_server
 from mcs.text.log_lines import LogFormatter

@@ -15,7 +15,7 @@ from mcs.events.summaries import FederationSummary, KnownCluster
 from mcs.log.agent_start import WHOLE_LOG, find_agent_start
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.ports import Stream
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.snapshots import MemorySnapshots

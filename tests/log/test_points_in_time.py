@@ -9,7 +9,8 @@ from mcs.log.points_in_time import (
     parse_point_in_time,
     resolve_point_in_time,
 )
-from mcs.log.reader import StreamPositions, fold
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold
 from mcs.ports import StoredMessage, Stream
 from mcs.projections.state import State
 from mcs.text.amounts import format_iso_time

@@ -6,12 +6,8 @@ from contextlib import aclosing
 import pytest
 
 from mcs.log.backward import find_position_before
-from mcs.log.reader import (
-    StreamPositions,
-    fold,
-    read_chronologically,
-    read_timestamp_ns,
-)
+from mcs.log.positions import StreamPositions, read_timestamp_ns
+from mcs.log.reader import fold, read_chronologically
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State

@@ -6,7 +6,7 @@ from itertools import accumulate
 
 import pytest
 
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.log.search import find_last_sequence
 from mcs.ports import StoredMessage, Stream, StreamInfo
 

@@ -6,7 +6,8 @@ import pytest
 
 from mcs import cli
 from mcs.events.forecasts import Forecast
-from mcs.log.reader import StreamPositions, fold
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold
 from mcs.planning.forecast_review import (
     ForecastAccuracyTracker,
     ForecastHitCount,

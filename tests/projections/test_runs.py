@@ -1,7 +1,8 @@
 """Tests for tracking the runs of pods while the log is folded."""
 
 from mcs.events.observations import DelegateGone, End, Phase
-from mcs.log.reader import StreamPositions, fold
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold
 from mcs.projections.runs import RunTracker
 from mcs.projections.serialization import deserialize_state, serialize_state
 from mcs.projections.state import State

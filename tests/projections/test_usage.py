@@ -3,7 +3,8 @@
 import pytest
 
 from mcs.events.observations import Phase
-from mcs.log.reader import StreamPositions, fold
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold
 from mcs.projections.listeners import PlacementListener
 from mcs.projections.state import State
 from mcs.projections.usage import UsageKey, add_usage_totals, to_usage_hours

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.ports import StoredMessage, Stream
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State

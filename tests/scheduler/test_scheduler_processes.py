@@ -13,7 +13,8 @@ from mcs.adapters.nats.object_store import JetStreamSnapshots
 from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.events import codec
 from mcs.events.decisions import PodPlaced, SchedulerClaimed
-from mcs.log.reader import StreamPositions, fold
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold
 from mcs.log.snapshot_format import decode_snapshot
 from mcs.ports import Stream
 from mcs.projections.listeners import CycleListener

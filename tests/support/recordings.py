@@ -1,7 +1,8 @@
 """Turns a test's log into a recording for what-if simulations."""
 
 from mcs.log.points_in_time import parse_point_in_time, resolve_point_in_time
-from mcs.log.reader import StreamPositions, fold
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold
 from mcs.planning.what_if.recorder import WhatIfRecorder
 from mcs.planning.what_if.recording import WhatIfRecording
 from mcs.projections.state import State

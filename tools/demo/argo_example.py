@@ -21,7 +21,8 @@ from typing import Any, Self
 from mcs.demo.clusters import NODE_ALLOCATABLE, SYSTEM_PODS
 from mcs.demo.scenarios import DemoClusterCapacity, compute_demo_cluster_capacity
 from mcs.kubernetes.pods.proxy import is_proxy_spec
-from mcs.log.reader import StreamPositions, fold
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold
 from mcs.names import Keys
 from mcs.projections.state import State
 from mcs.quantities import CPU, parse

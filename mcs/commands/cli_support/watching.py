@@ -19,7 +19,7 @@ from mcs.commands.cli_support.messages import print_note, print_warning
 from mcs.commands.cli_support.progress import QueryProgressDisplay
 from mcs.errors import BadSettings, LogLost, Unavailable
 from mcs.log.points_in_time import ResolvedPointInTime
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.projections.state import State
 
 _INTERVAL_S: Final = 0.5

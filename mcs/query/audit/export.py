@@ -22,7 +22,7 @@ import msgspec
 
 from mcs.errors import BadSnapshot, LogLost, NewerFormat, Unavailable
 from mcs.events.frames import digest
-from mcs.log.reader import read_timestamp_ns
+from mcs.log.positions import read_timestamp_ns
 from mcs.log.snapshot_format import decode_snapshot_header
 from mcs.log.snapshots import (
     check_snapshot_matches_log,

@@ -11,7 +11,8 @@ import msgspec
 from mcs.errors import BadFrame, LogLost
 from mcs.events import codec
 from mcs.events.checkpoints import Checkpoint
-from mcs.log.reader import StreamPositions, read_chronologically
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import read_chronologically
 from mcs.ports import EventLog, Stream
 from mcs.query.audit.findings import (
     CheckpointComparison,

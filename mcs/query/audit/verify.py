@@ -15,8 +15,8 @@ from mcs.errors import BadSnapshot, LogLost, Unavailable
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.frames import digest
 from mcs.log.compactions import find_first_compaction
+from mcs.log.positions import StreamPositions, read_timestamp_ns
 from mcs.log.ranges import read_message_range
-from mcs.log.reader import StreamPositions, read_timestamp_ns
 from mcs.log.snapshot_format import decode_snapshot
 from mcs.ports import EventLog, Snapshots, StoredMessage, Stream
 from mcs.projections.state import RULES, State

@@ -31,7 +31,7 @@ from mcs.events.observations import (
     ResyncStarted,
     VirtualNodeObserved,
 )
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.ports import Stream
 from mcs.text.log_lines import LogLine
 

@@ -21,7 +21,8 @@ from mcs.decisions.placement.verdict_basis import Fact
 from mcs.errors import LogLost, NewerFormat, Unavailable
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.points_in_time import ResolvedPointInTime
-from mcs.log.reader import StreamPositions, fold, read_timestamp_ns
+from mcs.log.positions import StreamPositions, read_timestamp_ns
+from mcs.log.reader import fold
 from mcs.log.starting_state import load_starting_state
 from mcs.ports import ChildProcessRunner, EventLog, Snapshots, Stream
 from mcs.projections.serialization import deserialize_state, serialize_state

@@ -16,7 +16,7 @@ import msgspec
 
 from mcs.errors import Unavailable
 from mcs.events import subjects
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.names import CLOCK
 from mcs.ports import ChildProcessRunner
 from mcs.projections.membership import ClusterMember, FrameAdmission

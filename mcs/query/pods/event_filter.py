@@ -6,7 +6,7 @@ import msgspec
 
 from mcs.errors import BadName, BadSettings
 from mcs.log.points_in_time import PointInTimeKind, parse_point_in_time
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.names import PodKey
 from mcs.query.pods.references import NameArgument, PodOrWorkload
 from mcs.query.reader import StateReader

@@ -1,6 +1,6 @@
 """Reads the messages about a few pods, at a cost that does not depend on the age of the log.
 
-A pod's events are read completely if the pod was created after the oldest periodic snapshot, or if
+A pod's events are read completely if the pod was created after the oldest recent snapshot, or if
 its source has had few other pods since then. For an older pod, a snapshot tells when the pod was
 created, when it was placed and when its status last changed. The excerpt then consists of the
 messages after each of these times and the recent messages, and says which period it leaves out.
@@ -30,7 +30,8 @@ from mcs.events.observations import (
 )
 from mcs.log.backward import find_position_before
 from mcs.log.points_in_time import read_decision_frame
-from mcs.log.reader import StreamPositions, merge_chronologically, read_timestamp_ns
+from mcs.log.positions import StreamPositions, read_timestamp_ns
+from mcs.log.reader import merge_chronologically
 from mcs.names import format_placement_id
 from mcs.ports import StoredMessage, Stream
 from mcs.projections.proxy import ProxyPhase

@@ -15,7 +15,7 @@ import msgspec
 from mcs.durations import SECOND_NS
 from mcs.events import subjects
 from mcs.events.observations import ProxyDeleting, ProxyGone, ProxyObserved
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.names import PodKey
 from mcs.ports import StoredMessage
 from mcs.projections.run_history import parse_timestamp

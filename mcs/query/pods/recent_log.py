@@ -17,12 +17,13 @@ from mcs.errors import Unavailable
 from mcs.events import subjects
 from mcs.log.backward import MAX_WINDOW, choose_next_window, find_position_before
 from mcs.log.points_in_time import ResolvedPointInTime, read_decision_frame
+from mcs.log.positions import StreamPositions, read_log_beginning, read_timestamp_ns
 from mcs.log.ranges import read_message_range
-from mcs.log.reader import StreamPositions, read_log_beginning, read_timestamp_ns
 from mcs.log.snapshots import parse_base_snapshot_sequence, parse_snapshot_sequence
 from mcs.ports import StoredMessage, Stream
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
+from mcs.settings import SchedulerSettings
 
 _BUDGET_MESSAGES: Final = 1000
 # NATS filters quickly, but an export must decompress every message in order to filter it.
@@ -32,6 +33,7 @@ _WINDOW_MESSAGES: Final = 10_000
 
 MessageCallback = Callable[[StoredMessage], None]
 _matches_subject = lru_cache(maxsize=4096)(subjects.matches)
+_RECENT_SNAPSHOTS: Final = SchedulerSettings().snapshots_kept
 
 
 class RecentLog:
@@ -77,21 +79,25 @@ class RecentLog:
         )
 
     async def find_horizon(self) -> StreamPositions:
-        """Return the position of the oldest periodic snapshot, or else the end of the log.
+        """Return the position of the oldest recent snapshot, or else the end of the log.
 
-        The scheduler keeps only a few periodic snapshots, so the log after them has a limited size.
+        Recent snapshots are a few minutes apart, so the log after them has a limited size.
         """
-        periodic = [
+        periodic = sorted(
             sequence
             for name, sequence in self.snapshots.items()
             if parse_base_snapshot_sequence(name) is None
-        ]
+        )
         if not periodic:
             return self.moment.ends
         if self._horizon is None:
-            frame = await read_decision_frame(self.reader.log, min(periodic) + 1)
-            self._horizon = StreamPositions(min(periodic), frame.based_on)
+            self._horizon = await self.find_snapshot_position(periodic[-_RECENT_SNAPSHOTS:][0])
         return self._horizon
+
+    async def find_snapshot_position(self, decision: int) -> StreamPositions:
+        """Return the position of the snapshot that ends with a decision."""
+        frame = await read_decision_frame(self.reader.log, decision + 1)
+        return StreamPositions(decision, frame.based_on)
 
     async def find_position(self, time_ns: int) -> StreamPositions:
         """Return a position after which all messages since a Unix time are stored."""

@@ -8,7 +8,7 @@ from typing import Final
 
 from mcs.durations import SECOND_NS
 from mcs.log.points_in_time import ResolvedPointInTime
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.ports import EventLog
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.pods.references import PodOrWorkload

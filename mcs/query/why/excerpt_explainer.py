@@ -10,7 +10,7 @@ from typing import Final
 from mcs.decisions.placement.verdict_basis import Fact
 from mcs.events import subjects
 from mcs.log.points_in_time import read_decision_frame
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.names import PodKey
 from mcs.ports import StoredMessage
 from mcs.projections.state import State
@@ -103,7 +103,11 @@ class ExcerptExplainer(Explainer):
         if decision > (await log.find_horizon()).decisions:
             return True
         frame = await read_decision_frame(self._log, decision)
-        return decision + frame.based_on - log.beginning.total_messages <= _MAX_FOLDED_MESSAGES
+        start = log.beginning
+        earlier = [each for each in log.snapshots.values() if start.decisions < each < decision]
+        if earlier:
+            start = await log.find_snapshot_position(max(earlier))
+        return decision + frame.based_on - start.total_messages <= _MAX_FOLDED_MESSAGES
 
     async def _find_last_changes(
         self, facts: Collection[Fact], position: StreamPositions

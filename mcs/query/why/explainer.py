@@ -14,7 +14,8 @@ import msgspec
 from mcs.decisions.placement.verdict_basis import Fact
 from mcs.events.decisions import PodDeferred
 from mcs.log.points_in_time import ResolvedPointInTime, read_decision_frame
-from mcs.log.reader import StreamPositions, merge_chronologically, read_timestamp_ns
+from mcs.log.positions import StreamPositions, read_timestamp_ns
+from mcs.log.reader import merge_chronologically
 from mcs.names import PodKey
 from mcs.planning.forecast import forecast
 from mcs.ports import EventLog, StoredMessage, Stream

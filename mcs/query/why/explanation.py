@@ -14,7 +14,7 @@ from mcs.decisions.placement.verdict_basis import FactsBehindVerdict
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.events.forecasts import Forecast
 from mcs.events.frames import DecisionFrame
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.projections.state import State
 from mcs.query.cache.fact_sources import VerdictEvidenceIndex
 from mcs.query.pods.shared_deferrals import SharedDeferralTracker, drop_superseded

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import msgspec
 
 from mcs.decisions.placement.verdict_basis import Fact
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.query.why.explanation import ProxyExplanation, VerdictsAtLogPosition
 from mcs.text.amounts import format_iso_time
 from mcs.text.cluster_verdicts import ClusterVerdict

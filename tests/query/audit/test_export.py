@@ -11,7 +11,8 @@ from mcs.adapters.archive.reader import open_exported_log
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import BadSnapshot, LogLost, Unavailable
-from mcs.log.reader import StreamPositions, fold
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold
 from mcs.projections.state import State
 from mcs.query.audit.export import copy_log_to_archive
 from mcs.query.audit.verify import verify_streams

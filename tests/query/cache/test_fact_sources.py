@@ -2,7 +2,7 @@
 
 from mcs.events.decisions import ClusterLost, ClusterRecovered
 from mcs.events.observations import NodeGone, OperatorAction
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.ports import Stream
 from mcs.query.cache.fact_sources import (
     LogMessageRef,

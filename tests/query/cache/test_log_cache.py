@@ -8,7 +8,8 @@ import pytest
 from mcs.errors import LogLost
 from mcs.events.observations import Phase
 from mcs.log.points_in_time import ResolvedPointInTime
-from mcs.log.reader import StreamPositions, fold
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold
 from mcs.log.snapshot_format import encode_snapshot
 from mcs.log.snapshots import format_snapshot_name
 from mcs.ports import Stream

@@ -7,7 +7,8 @@ import pytest
 from mcs.events.constraints import Dependency
 from mcs.events.observations import ObjectObserved
 from mcs.log.points_in_time import parse_point_in_time, resolve_point_in_time
-from mcs.log.reader import StreamPositions, fold, read_chronologically
+from mcs.log.positions import StreamPositions
+from mcs.log.reader import fold, read_chronologically
 from mcs.names import PodKey
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State

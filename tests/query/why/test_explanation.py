@@ -7,7 +7,7 @@ import pytest
 from mcs.events.constraints import Dependency
 from mcs.events.node_pools import NodePoolObserved
 from mcs.events.observations import DelegateDelayed, ObjectObserved, Phase
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.query.why.explanation import (
     describe_pod_state,
 )

@@ -13,7 +13,7 @@ from mcs.events.decisions import NodesReserved, PodDeferred, PodPlaced
 from mcs.events.groups import Group
 from mcs.events.observations import Phase
 from mcs.log.points_in_time import parse_point_in_time, resolve_point_in_time
-from mcs.log.reader import StreamPositions
+from mcs.log.positions import StreamPositions
 from mcs.names import PodKey
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.cache.message_index import get_clusters_and_namespace
