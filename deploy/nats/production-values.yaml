@@ -12,7 +12,11 @@ config:
   jetstream:
     enabled: true
     fileStore:
+      # Keep this limit at 75% of the volume's size. When NATS reaches the limit, mcs deletes old
+      # events and continues. If the disk fills up first, NATS accepts no writes until it restarts.
+      maxSize: 37Gi
       pvc:
+        # To estimate the size, see docs/installation/high-availability.md.
         size: 50Gi
         # Set storageClassName to a class whose disks keep synced writes after a power loss.
     merge:

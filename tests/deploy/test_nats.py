@@ -118,6 +118,15 @@ def test_network_policy_exposes_only_the_client_port(nats):
         assert all(peers == [{"podSelector": policy["podSelector"]}] for peers in others)
 
 
+def test_production_nats_servers_reach_their_storage_limit_before_their_disks_are_full(nats):
+    """Without `maxSize`, the NATS chart sets the limit to the size of the volume."""
+    store = values(nats)["config"]["jetstream"]["fileStore"]
+    limit_gib = int(store["maxSize"].removesuffix("Gi"))
+    volume_gib = int(store["pvc"]["size"].removesuffix("Gi"))
+
+    assert 0.7 <= limit_gib / volume_gib <= 0.75
+
+
 def test_production_helm_values_run_three_nats_servers_on_separate_nodes_and_sync_every_write(nats):
     config, pods = values(nats)["config"], values(nats)["podTemplate"]
     assert config["cluster"]["replicas"] == 3
