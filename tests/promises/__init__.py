@@ -7,5 +7,5 @@ At a release, run `python -m tests.promises.offers > tests/promises/COMMIT.json`
 to `RELEASES`.
 """
 
-RELEASES = ("5ecdc32", "459e564", "202b983")
+RELEASES = ("5ecdc32", "459e564", "202b983", "e8f8c85")
 """The released commits, oldest first. The upgrade tests start from each of these commits."""
