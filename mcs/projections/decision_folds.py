@@ -78,7 +78,6 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
         case SchedulerClaimed():
             state.term = event.term
             state.claim = event.id
-            state.claim_sequence = sequence
         case SchedulerHeartbeat():
             if event.summary is not None:
                 state.compaction.summarized = sequence + state.observed.sequence

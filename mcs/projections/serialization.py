@@ -42,7 +42,6 @@ _PLAIN_FIELDS: Final = (
         "compaction",
     ),
     *("skipped", "observed", "decided", "tip", "foreign", "lasts", "rests", "outdated"),
-    "claim_sequence",
     "failed_gangs",
     "node_reservations",
     "last_cycle_ms",
@@ -79,7 +78,6 @@ class _StateDump(msgspec.Struct, kw_only=True):
     lasts: dict[str, LogPosition]
     rests: BackoffTable = msgspec.field(default_factory=BackoffTable)
     outdated: bool = False
-    claim_sequence: int = 0
     failed_gangs: dict[str, dict[str, Backoff]] = {}
     node_reservations: dict[str, NodesReserved] = {}
     last_cycle_ms: int = 0

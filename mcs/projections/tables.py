@@ -38,8 +38,6 @@ class ProjectionTables:
         schema: The activated schema version, which agents may write.
         outdated: Whether the active scheduler is too old to understand all events before its claim.
         claim: The id of the active scheduler's claim.
-        claim_sequence: The sequence of that claim, or 0 if an older snapshot lacked it. It is not
-            part of the digest.
         now_ns: The time of the last observation, rounded down to milliseconds.
         elapsed_ms: The current log time.
         last_cycle_ms: The log time of the last cycle, from which periodic reviews continue.
@@ -68,7 +66,6 @@ class ProjectionTables:
         self.outdated = False
         self.term = 0
         self.claim = ""
-        self.claim_sequence = 0
         self.now_ns = 0
         self.elapsed_ms = 0
         self.last_cycle_ms = 0

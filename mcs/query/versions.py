@@ -108,11 +108,8 @@ async def read_versions(
 
 async def _read_scheduler_version(log: EventLog, state: State) -> str:
     # The scheduler records its version in the `SchedulerClaimed` event, which is in the first frame
-    # of its term. Term numbers never decrease along the log, so a binary search finds that frame
-    # if the state comes from an older snapshot, which lacks the frame's sequence.
+    # of its term. Term numbers never decrease along the log, so a binary search finds that frame.
     low, high = (await log.info(Stream.DECISIONS)).first, state.decided.sequence
-    if state.claim_sequence:
-        low = high = state.claim_sequence
     while low < high:
         middle = (low + high) // 2
         frame = await _read_decision_frame(log, middle)
