@@ -73,6 +73,8 @@ class SchemaFeatures(NamedTuple):
         placement_users: A placement names the user who created the pod.
         start_summaries: The scheduler summarizes the log whenever enough has been appended, so
             that a starting agent reads only the end of the log.
+        recorded_builds: The state keeps the builds of the scheduler and the agents, which would
+            otherwise be lost when their first events are trimmed.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -122,8 +124,10 @@ class SchemaFeatures(NamedTuple):
     free_preferred_nodes: Annotated[bool, 19]
     lasting_timeouts: Annotated[bool, 19]
     abandoned_nodes: Annotated[bool, 20]
-    placement_users: Annotated[bool, 21]
-    start_summaries: Annotated[bool, 21]
+    # Programs create this class by its fields, so the switches of later releases need defaults.
+    placement_users: Annotated[bool, 21] = False
+    start_summaries: Annotated[bool, 21] = False
+    recorded_builds: Annotated[bool, 21] = False
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

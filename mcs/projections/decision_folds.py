@@ -78,6 +78,7 @@ def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> No
         case SchedulerClaimed():
             state.term = event.term
             state.claim = event.id
+            state.scheduler_build = event.version if state.features.recorded_builds else ""
         case SchedulerHeartbeat():
             if event.summary is not None:
                 state.compaction.summarized = sequence + state.observed.sequence
@@ -212,6 +213,7 @@ def _activate(state: ProjectionTables, event: PolicyActivated) -> None:
     state.rules = event.rules
     state.outdated = state.is_schema_outdated(event.schema)
     state.schema = event.schema
+    state.scheduler_build = event.version if state.features.recorded_builds else ""
     if state.features.size_limits:
         limit_stored_nodes(state.inventory)
     # After a rollback to an older scheduler, drop the parts of the state that the older version
@@ -227,5 +229,8 @@ def _activate(state: ProjectionTables, event: PolicyActivated) -> None:
         state.groups.restore(GroupRecordsDump())
     if not state.features.pod_lifetimes:
         state.lifetimes = PodLifetimes()
+    if not state.features.recorded_builds:
+        for name in state.membership.members:
+            state.membership.record_build(name, "")
     if not state.features.start_summaries:
         state.compaction.forget_start_summaries()

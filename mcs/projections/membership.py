@@ -10,6 +10,7 @@ frames from within the gap arrive later, that number was wrong, and the channel 
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Final
 
 import msgspec
 
@@ -25,6 +26,8 @@ from mcs.events.observations import (
 )
 from mcs.projections.added_fields import mark_fields_always_hashed
 from mcs.projections.digest import TableDigest
+
+_MAX_BUILD_LENGTH: Final = 128
 
 
 class FrameAdmission(StrEnum):
@@ -86,6 +89,7 @@ class ClusterMember(msgspec.Struct):
         cordons: For each target, whether its virtual node in this cluster is cordoned.
         out_of_service: The targets whose virtual node in this cluster has the out-of-service taint.
         conflicting_uid: The UID of another cluster that tried to join under this name.
+        build: The build of the epoch's agent. It is empty if the agent joined before schema 21.
     """
 
     name: str
@@ -106,6 +110,7 @@ class ClusterMember(msgspec.Struct):
     conflicting_uid: str = ""
     heartbeat: ClusterHeartbeat = ClusterHeartbeat()
     out_of_service: tuple[str, ...] = ()
+    build: str = ""
 
     @property
     def is_capacity_known(self) -> bool:
@@ -190,6 +195,11 @@ class Membership:
     def record_heartbeat(self, source: str, heartbeat: ClusterHeartbeat) -> None:
         """Store the latest heartbeat of a cluster."""
         self.members[source].heartbeat = heartbeat
+        self._digest.mark_changed(source)
+
+    def record_build(self, source: str, build: str) -> None:
+        """Store the build of a cluster's agent."""
+        self.members[source].build = build[:_MAX_BUILD_LENGTH]
         self._digest.mark_changed(source)
 
     def record_agent_shutdown(self, source: str) -> None:

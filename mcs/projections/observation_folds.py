@@ -145,6 +145,13 @@ def _fold_heartbeat(
     return None
 
 
+def _fold_cluster_joined(
+    state: ProjectionTables, frame: ObservationFrame, _: int, event: ClusterJoined
+) -> None:
+    if state.features.recorded_builds:
+        state.membership.record_build(frame.cluster, event.version)
+
+
 def _fold_cluster_left(
     state: ProjectionTables, frame: ObservationFrame, _: int, __: ClusterLeft
 ) -> None:
@@ -391,7 +398,7 @@ OBSERVATION_FOLDS: Final[Mapping[type[Observation], Fold]] = {
     DelegateConnected: _ignore,
     DelegateGone: _fold_delegate,
     ClusterHeartbeat: _fold_heartbeat,
-    ClusterJoined: _ignore,
+    ClusterJoined: _fold_cluster_joined,
     ClusterLeft: _fold_cluster_left,
     ResyncStarted: _fold_resync_started,
     ResyncCompleted: _fold_resync_completed,

@@ -47,6 +47,7 @@ _PLAIN_FIELDS: Final = (
     "last_cycle_ms",
     "exempted_ms",
     "exempted_uids",
+    "scheduler_build",
 )
 """The attributes of `State` that are serialized without conversion."""
 
@@ -83,6 +84,7 @@ class _StateDump(msgspec.Struct, kw_only=True):
     last_cycle_ms: int = 0
     exempted_ms: dict[str, int] = {}
     exempted_uids: dict[str, list[str]] = {}
+    scheduler_build: str = ""
     history: list[WorkloadPastRuns] = []
     groups: GroupRecordsDump = msgspec.field(default_factory=GroupRecordsDump)
     lifetimes: LifetimesDump = msgspec.field(default_factory=LifetimesDump)

@@ -290,6 +290,7 @@ class State(ProjectionTables):
             *([self.last_cycle_ms] if self.last_cycle_ms else ()),
             *([self.exempted_ms] if self.exempted_ms else ()),
             *([self.exempted_uids] if self.exempted_uids else ()),
+            *([self.scheduler_build] if self.scheduler_build else ()),
         )
         return combine_digests(
             self.membership.digest(),

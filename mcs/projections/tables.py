@@ -38,6 +38,7 @@ class ProjectionTables:
         schema: The activated schema version, which agents may write.
         outdated: Whether the active scheduler is too old to understand all events before its claim.
         claim: The id of the active scheduler's claim.
+        scheduler_build: The build of the active scheduler, or "" before schema 21.
         now_ns: The time of the last observation, rounded down to milliseconds.
         elapsed_ms: The current log time.
         last_cycle_ms: The log time of the last cycle, from which periodic reviews continue.
@@ -66,6 +67,7 @@ class ProjectionTables:
         self.outdated = False
         self.term = 0
         self.claim = ""
+        self.scheduler_build = ""
         self.now_ns = 0
         self.elapsed_ms = 0
         self.last_cycle_ms = 0

@@ -91,8 +91,11 @@ async def read_versions(
     scheduler = None
     schemas = await read_schema_status(log, state)
     if state.term:
-        build = await _read_scheduler_version(log, state) or await _read_base_version(
-            log, snapshots
+        # The state has the builds only since schema 21.
+        build = (
+            state.scheduler_build
+            or await _read_scheduler_version(log, state)
+            or await _read_base_version(log, snapshots)
         )
         scheduler = SchedulerVersion(
             **parse_build(build),
@@ -142,17 +145,20 @@ async def _read_base_version(log: EventLog, snapshots: Snapshots | None) -> str:
 async def _read_agent_version(log: EventLog, member: ClusterMember) -> AgentVersion:
     subject = subjects.observation(member.name, subjects.CLUSTER)
     newest = _decode_observation_frame(await log.last(Stream.OBSERVATIONS, subject))
-    # `member.epoch` is the sequence number of the message with the agent's `ClusterJoined` event,
-    # which contains the agent's version.
-    join = _decode_observation_frame(await log.get(Stream.OBSERVATIONS, member.epoch))
-    events = join.events if join else ()
-    build = next((each.version for each in events if isinstance(each, ClusterJoined)), "")
     return AgentVersion(
-        **parse_build(build),
+        **parse_build(member.build or await _read_join_version(log, member)),
         cluster=member.name,
         schema=newest.schema if newest else None,
         kubernetes=member.version,
     )
+
+
+async def _read_join_version(log: EventLog, member: ClusterMember) -> str:
+    # `member.epoch` is the sequence number of the message with the agent's `ClusterJoined` event,
+    # which contains the agent's version.
+    join = _decode_observation_frame(await log.get(Stream.OBSERVATIONS, member.epoch))
+    events = join.events if join else ()
+    return next((each.version for each in events if isinstance(each, ClusterJoined)), "")
 
 
 async def _read_decision_frame(log: EventLog, sequence: int) -> DecisionFrame | None:

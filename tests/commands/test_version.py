@@ -1,13 +1,18 @@
 """`mcs version` prints the client's version, and the versions that the log records."""
 
+import asyncio
 import json
 from pathlib import Path
 
 import pytest
 
 import mcs
+from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.source_commit import identify_build
 from mcs.events import SCHEMA
+from mcs.projections.serialization import deserialize_state, serialize_state
+from mcs.query.versions import read_versions
+from mcs.testing.event_log import MemoryBroker
 from tests.log_builder import World
 from tests.stored_log import exported
 from tests.support import command_line
@@ -103,3 +108,16 @@ def test_after_a_trim_the_snapshot_names_the_scheduler_but_not_the_agents(run):
     assert "Scheduler:  0.1.0 (schema " in text
     assert text.splitlines()[-1].split()[1] == "unknown"
     assert "trimmed" in note
+
+
+def test_the_builds_are_known_without_the_events_that_named_them():
+    world = World()
+    world.join("c1", version="0.1.0+aaaaaaaaaaaa")
+    world.take_over("0.1.0+bbbbbbbbbbbb.modified")
+    world.mark()
+    log = MemoryBroker(SystemClock()).connect()
+
+    versions = asyncio.run(read_versions(log, deserialize_state(serialize_state(world.state))))
+
+    assert versions.scheduler.format_build() == "0.1.0+bbbbbbbbbbbb.modified"
+    assert [agent.commit for agent in versions.agents] == ["aaaaaaaaaaaa"]

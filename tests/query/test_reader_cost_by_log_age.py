@@ -100,6 +100,7 @@ def check_traffic(traffic):
         "get claims -A",
         "ask -f {manifest} --cluster c1",
         "usage --since 10m",
+        "version",
         "cluster cordon c1",
         "release default/service-1",
     ],
