@@ -18,7 +18,6 @@ from mcs.commands.cli_support.output_formats import DATA_FORMATS, output_option
 from mcs.errors import NotInstalled
 
 if TYPE_CHECKING:
-    from mcs.query.history import History
     from mcs.query.versions import FederationVersions
 
 
@@ -84,13 +83,9 @@ def _format_formats(formats: dict[str, int]) -> str:
 
 def _read_federation_versions(options: dict[str, Any]) -> FederationVersions | None:
     from mcs.commands.cli_support.queries import run_query
-    from mcs.query.versions import read_versions
-
-    async def read(history: History) -> FederationVersions:
-        return await read_versions(history.reader.log, await history.at(), history.reader.snapshots)
 
     try:
-        return run_query(pop_log_source(options), read)
+        return run_query(pop_log_source(options), lambda history: history.versions())
     except NotInstalled:
         print_note("The versions of the scheduler and the agents require NATS credentials.")
         return None

@@ -6,6 +6,7 @@ and docs/reference/python-api.md describes it for users.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import AsyncGenerator, Sequence
 
 from mcs.decisions.queue.selection import create_queue
@@ -353,7 +354,7 @@ class History:
 
     async def versions(self) -> FederationVersions:
         """Return the versions of the scheduler and the agents (`mcs version`)."""
-        return await read_versions(self._reader.log, await self.at())
+        return await read_versions(self._reader.log, await self.at(), self._reader.snapshots)
 
     async def read_agent_schema_version(self, cluster: str) -> int:
         """Return the event schema version that a cluster's agent writes.
@@ -377,3 +378,13 @@ class History:
             return CachedHistory(reader, LogCache(reader.log, reader.snapshots, self._fork))
         previous.cache.switch_log_connection(reader.log, reader.snapshots)
         return CachedHistory(reader, previous.cache)
+
+    async def read_into_cache(self) -> CachedHistory:
+        """Return a cached view that has read the whole log, for queries about many deleted pods."""
+        # By default, the cache's index of messages drops its oldest entries when it is full, which
+        # could lose the events of the requested pod. `indexed=sys.maxsize` removes the size limit.
+        reader = self._reader
+        cache = LogCache(reader.log, reader.snapshots, self._fork, indexed=sys.maxsize)
+        cached = CachedHistory(reader, cache)
+        await cached.fill_cache()
+        return cached
