@@ -73,6 +73,7 @@ def create_history(
         export = LogExportInfo(
             folder=folder or str(log.folder),
             is_complete=not log.manifest.unexported_message_count,
+            has_gaps=bool(log.manifest.gaps),
             read_checkpoint=lambda: log.checkpoint,
         )
     else:

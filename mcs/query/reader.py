@@ -37,12 +37,14 @@ class LogExportInfo(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         is_complete: False if the export was interrupted or is still running.
+        has_gaps: Whether events before this part of the export were never exported.
         read_checkpoint: A function that returns the checkpoint in the manifest, if it has one.
     """
 
     folder: str
     is_complete: bool = True
     read_checkpoint: Callable[[], Checkpoint | None] = lambda: None
+    has_gaps: bool = False
 
 
 class StateReader(msgspec.Struct, frozen=True, kw_only=True):

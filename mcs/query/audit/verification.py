@@ -38,6 +38,7 @@ class VerificationResult(msgspec.Struct, frozen=True, kw_only=True):
         seconds: The duration of the verification.
         is_export: Whether the log is an exported folder.
         is_complete: False for an export that was interrupted or is still running.
+        has_gaps: Whether the export lacks earlier events, because they were deleted too early.
     """
 
     findings: VerificationFindings
@@ -45,11 +46,12 @@ class VerificationResult(msgspec.Struct, frozen=True, kw_only=True):
     seconds: float
     is_export: bool
     is_complete: bool
+    has_gaps: bool = False
 
     @property
     def is_clean(self) -> bool:
         """Whether the log is complete and unchanged, and every decision was recomputed."""
-        return self.is_complete and self.findings.is_fully_verified
+        return self.is_complete and not self.has_gaps and self.findings.is_fully_verified
 
 
 async def verify_log(
@@ -87,6 +89,7 @@ async def verify_log(
         seconds=seconds,
         is_export=export is not None,
         is_complete=is_complete,
+        has_gaps=export is not None and export.has_gaps,
     )
 
 
