@@ -46,16 +46,20 @@ def run_process(
     component: str,
     cluster: str = "",
     run_loop: LoopRunner = asyncio.run,
+    *,
+    is_interactive: bool = False,
 ) -> None:
     """Configure logging, and run a coroutine in a new event loop.
 
     The first SIGTERM or Ctrl-C cancels the coroutine, which gives an agent time to append
-    `ClusterLeft`. A second signal exits the process immediately.
+    `ClusterLeft`. A second signal exits the process immediately. Unless a person reads the output
+    in a terminal (`is_interactive`), the first log line names the build.
     """
     configure_logging(
         form=process.log_format, level=process.log_level, component=component, cluster=cluster
     )
-    _logger.info("starting mcs %s", identify_build(mcs.__version__))
+    if not is_interactive:
+        _logger.info("starting mcs %s", identify_build(mcs.__version__))
     run_loop(run_until_signalled(work))
 
 

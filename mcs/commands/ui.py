@@ -50,7 +50,8 @@ def ui(*, listen: str, **options: Any) -> None:
     point in time, copy the URL from your browser.
     """
     process = msgspec.convert(options, ProcessSettings)
-    run_process(_serve(pop_log_source(options), listen, process), process, "ui")
+    work = _serve(pop_log_source(options), listen, process)
+    run_process(work, process, "ui", is_interactive=not process.metrics_port)
 
 
 async def _serve(source: LogSource, listen: str, process: ProcessSettings) -> None:

@@ -126,14 +126,16 @@ class ClusterStatus:
     def _apply_schema(self) -> None:
         """Notify the subscriber of the event schema version that this agent must write.
 
-        The version is older than the agent's own if the scheduler is not upgraded yet.
+        The version is older than the agent's own if the scheduler is not upgraded yet, or holds
+        an older schema.
         """
         if not self.schema:
             return
         if self.schema < SCHEMA:
-            _logger.warning(
-                "the active scheduler supports event schema %d, but this agent supports schema %d, "
-                "so the agent omits newer events and fields; upgrade the schedulers",
+            _logger.info(
+                "the scheduler has activated event schema %d, and this agent supports schema %d, "
+                "so the agent omits newer events and fields; this is normal during an upgrade, or "
+                "while the scheduler has --hold-schema",
                 self.schema,
                 SCHEMA,
             )

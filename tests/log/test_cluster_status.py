@@ -61,6 +61,7 @@ async def test_an_agent_warns_if_the_scheduler_supports_only_an_older_schema(
 ):
     monkeypatch.setattr("mcs.log.cluster_status.SCHEMA", 2)
     log = Log()
+    caplog.set_level("INFO")
     activated = PolicyActivated(rules=1, schema=1, version="old", policy=Policy())
     if when == "before":
         log.decide(activated)
@@ -71,7 +72,7 @@ async def test_an_agent_warns_if_the_scheduler_supports_only_an_older_schema(
         caplog.clear()
         log.decide(msgspec.structs.replace(activated, schema=2))
         await eventually(lambda: cluster_status.schema == 2)
-    assert "upgrade the schedulers" not in caplog.text
+    assert "omits newer events" not in caplog.text
 
 
 async def test_the_schema_version_is_passed_to_a_callback_at_startup_and_whenever_it_changes(
