@@ -23,6 +23,8 @@ class StoredLog:
         """Build the log of a `World`. Each decision gets the time of its last observation."""
         observations = [StoredMessage(*message) for message in world.observations]
         times = {stored.sequence: stored.time_ns for stored in observations}
+        # The scheduler's claim precedes all observations, and times never decrease in a stream.
+        times[0] = min(times.values(), default=world.now_ns)
         decisions = [
             StoredMessage(sequence, subject, times.get(frame.based_on, world.now_ns), data)
             for sequence, subject, data, frame in world.decisions

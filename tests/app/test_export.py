@@ -350,7 +350,7 @@ def test_parquet_tables_have_each_event_once_if_two_parts_overlap(tmp_path, run)
     assert observed["uid"].to_pylist() == ["day1", "day2"]
 
 
-@pytest.mark.skipif(not shutil.which("jq"), reason="jq is not installed")
+@pytest.mark.needs("jq")
 @pytest.mark.parametrize("parts", [["evening1"], ["evening1", "day2", "day3"]])
 def test_the_documented_jq_commands_list_each_decision_once(tmp_path, parts):
     export_copies(tmp_path, "day1", *parts, segment_messages=1000)

@@ -23,6 +23,7 @@ _DEBIAN_PACKAGES = {
     "fish": "fish",
     "git": "git",
     "java": "default-jre-headless",
+    "jq": "jq",
     "mount": "mount",
     "nginx": "nginx-light",
     "redis-server": "redis-server",
@@ -48,7 +49,7 @@ _INSTALLERS: dict[str, Callable[[], object]] = {
 END_TO_END = (
     *("etcd", "kwok", "kubernetes", "coredns", "local-path-provisioner", "helm", "actionlint"),
     *("containerd", "chromium", "docker", "postgresql", "prometheus"),
-    *("busybox", "cc", "curl", "fish", "git", "mount", "zsh"),
+    *("busybox", "cc", "curl", "fish", "git", "jq", "mount", "zsh"),
 )
 """The tools that install quickly enough for CI. A test that needs another tool is a soak test."""
 

@@ -249,7 +249,9 @@ def test_disconnected_reader_delivers_no_messages_past_a_gap_left_by_trimming(
         for number in range(1, 11):
             fixture.broker.store([("mcs.dec.c1.s", b"%d" % number)])
         reader = await log.read(DEC, subject="mcs.dec.c1.*")
-        received = await reader.next(limit=1)
+        # Taking the whole window makes the next call check for trimmed messages again.
+        received = await reader.next(limit=3)
+        await asyncio.sleep(0.05)
         responses.late_s = 0.1
         reading = asyncio.create_task(reader.next(limit=1))
         await asyncio.sleep(0.05)
@@ -261,7 +263,7 @@ def test_disconnected_reader_delivers_no_messages_past_a_gap_left_by_trimming(
         received += await reader.next(limit=10, timeout_s=1.0)
         fixture.client.mend()
         await read_until_lost(reader, received)
-        assert [each.data for each in received] == [b"1", b"2", b"3", b"4"]
+        assert [each.sequence for each in received] == [1, 2, 3, 4, 5, 6]
         await log.close()
 
     run_virtually(run())
