@@ -176,8 +176,9 @@ def _build_container(
         # webhook would delay all pods.
         "resources": {
             "requests": {"cpu": "100m", "memory": "128Mi"},
-            # The web UI and the query server need more memory, because they keep past states.
-            "limits": {"memory": "1Gi" if command in {"query-server", "ui"} else "512Mi"},
+            # The web UI and the query server keep past states. An agent keeps every finished pod,
+            # and Kubernetes retains up to 12,500 of those.
+            "limits": {"memory": "1Gi" if command in {"agent", "query-server", "ui"} else "512Mi"},
         },
         "securityContext": RESTRICTED_CONTAINER_CONTEXT | {"readOnlyRootFilesystem": True},
     }

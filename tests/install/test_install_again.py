@@ -230,7 +230,7 @@ async def test_values_override_earlier_edits_and_survive_a_rerun_and_an_upgrade(
 ):
     await install(
         values="pod.nodeSelector.pool=mcs,pod.tolerations[0].operator=Exists,agent.replicas=3,"
-        "agent.clusterLabels.a=1,agent.options.heartbeat=2,agent.resources.limits.memory=1Gi,"
+        "agent.clusterLabels.a=1,agent.options.heartbeat=2,agent.resources.limits.memory=2Gi,"
         "agent.apiServer={10.0.0.0/28},agent.refuseWhileAway=true,foreignEgressPolicy=true,"
         "natsServer.image=other.test/nats:2,ui.options.logLevel=debug,dashboard=true"
     )

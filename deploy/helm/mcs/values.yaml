@@ -77,7 +77,7 @@ agent:
   replicas: 2
   resources:
     requests: {cpu: 100m, memory: 128Mi}
-    limits: {memory: 512Mi}
+    limits: {memory: 1Gi}
   # Other options of `mcs agent`.
   options: {}
     # Signer from which the agent requests the certificate for --node-address, or 'none' for a self-
