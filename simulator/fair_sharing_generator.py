@@ -56,7 +56,7 @@ def generate_fair_sharing_plan(seed: int, random: Random) -> Plan:
         workload.append(EnableFairSharing(at_s=at_s))
     elif chance < _LATE_OPTION_RATE + _UPGRADE_RATE:
         # In three of four plans, fair sharing is already on before the upgrade.
-        schema = _LAST_SCHEMA_WITHOUT_FAIR_SHARING + (0, 1, 3, 2, 0, 3, 4, 5)[seed % 8]
+        schema = _LAST_SCHEMA_WITHOUT_FAIR_SHARING + (0, 1, 3, 5, 0, 3, 4, 2)[seed % 8]
         workload.append(Upgrade(at_s=at_s, for_s=4.0, agents=schema))
     # A restarted agent first waits for the Lease of its predecessor to expire.
     restarted_s = at_s + 30 if chance < _LATE_OPTION_RATE + _UPGRADE_RATE else 0

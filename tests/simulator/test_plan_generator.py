@@ -62,7 +62,7 @@ def test_every_kind_of_operation_and_fault_is_generated():
     plans = [generate_plan(seed) for seed in seeds]
     plans += [generate_plan(FIRST_GROUPS_SEED + offset) for offset in range(100)]
     plans += [generate_plan(seed) for seed in VOLUMES_SEEDS]
-    plans += [generate_plan(FIRST_FAIR_SHARING_SEED + offset) for offset in range(50)]
+    plans += [generate_plan(FIRST_FAIR_SHARING_SEED + offset) for offset in range(60)]
     assert {type(item) for plan in plans for item in plan.workload} == set(Operation.__args__)
     plans += [generate_plan(FIRST_FAILOVER_SEED + offset) for offset in range(10)]
     assert {type(item) for plan in plans for item in plan.faults} == set(Fault.__args__)
