@@ -23,6 +23,7 @@ _SMALL: Final = "5 clusters of 100 nodes, 10,000 pods in total"
 _MEDIUM: Final = "20 clusters of 1,000 nodes, 200,000 pods in total"
 _LARGE: Final = "100 clusters of 5,000 nodes, 2,000,000 pods in total"
 _POD_TABLE: Final = "pod table, 100,000 pods"
+_LONGER_LOG: Final = "ten times the log"
 _FULL: Final = "10 x 100 nodes, backlog 10,000"
 _MANY_CLUSTERS: Final = "100 x 100 nodes, backlog 10,000"
 
@@ -119,6 +120,22 @@ TABLES: Final = {
         PageRow("CPU with 100 pod changes per second", "agent", "CPU while pods come and go"),
         PageRow("Time from the start to the first full report", "agent", "start to full resync"),
     ),
+    "takeover": (
+        PageRow(
+            "Takeover with 60 hours of events", "agent_takeover", "takeover with an old log, median"
+        ),
+        PageRow(
+            "Data read in that takeover", "agent_takeover", "data read with an old log, median"
+        ),
+        PageRow(
+            "Takeover while schema 20 is held",
+            "agent_takeover",
+            "takeover with a held schema, median",
+        ),
+        PageRow(
+            "Data read in that takeover", "agent_takeover", "data read with a held schema, median"
+        ),
+    ),
     "kubectl": (
         PageRow("`kubectl logs`, time to the first byte", "streams", "logs: first byte, p50"),
         PageRow("`kubectl logs`, throughput", "streams", "logs: throughput"),
@@ -166,6 +183,20 @@ TABLES: Final = {
         PageRow("Replaying the event log", "replay", "fold 1,000,271 events"),
         PageRow("`mcs what-if`, reading one pod", "replay", "what-if: reading, a pod"),
         PageRow("`mcs what-if`, simulating one pod", "replay", "what-if: each run, a pod"),
+    ),
+    "why": (
+        PageRow("CPU time", "questions", "why POD against status: CPU"),
+        PageRow("Duration at 70 ms from NATS", "questions", "why POD against status: at 70 ms"),
+    ),
+    "questions": (
+        PageRow("`mcs why POD`, CPU time", "questions", f"why POD, {_LONGER_LOG}: CPU"),
+        PageRow("`mcs why POD`, data read", "questions", f"why POD, {_LONGER_LOG}: received"),
+        PageRow(
+            "`mcs why POD`, duration at 70 ms from NATS",
+            "questions",
+            f"why POD, {_LONGER_LOG}: at 70 ms",
+        ),
+        PageRow("`mcs log POD`, CPU time", "questions", f"log POD, {_LONGER_LOG}: CPU"),
     ),
     "ui": (
         PageRow("Opening a past point in time, p99", "page", "moment: p99"),
