@@ -24,6 +24,8 @@ _MEDIUM: Final = "20 clusters of 1,000 nodes, 200,000 pods in total"
 _LARGE: Final = "100 clusters of 5,000 nodes, 2,000,000 pods in total"
 _POD_TABLE: Final = "pod table, 100,000 pods"
 _LONGER_LOG: Final = "ten times the log"
+_SOURCE_MEMORY: Final = "source's agent memory"
+_TARGET_MEMORY: Final = "target's agent memory"
 _FULL: Final = "10 x 100 nodes, backlog 10,000"
 _MANY_CLUSTERS: Final = "100 x 100 nodes, backlog 10,000"
 
@@ -120,6 +122,19 @@ TABLES: Final = {
         PageRow("CPU with 100 pod changes per second", "agent", "CPU while pods come and go"),
         PageRow("Time from the start to the first full report", "agent", "start to full resync"),
     ),
+    "agent_memory": (
+        PageRow("Agent with 100 elected pods", "sizing", "agent memory with 100 pods"),
+        PageRow(
+            "Additional memory while pods arrive",
+            "sizing",
+            "additional agent memory while pods arrive",
+        ),
+        PageRow("Each waiting pod, in its source", "sizing", f"{_SOURCE_MEMORY}: waiting pod"),
+        PageRow("Each running pod, in its source", "sizing", f"{_SOURCE_MEMORY}: running pod"),
+        PageRow("Each finished pod, in its source", "sizing", f"{_SOURCE_MEMORY}: finished pod"),
+        PageRow("Each running pod, in its target", "sizing", f"{_TARGET_MEMORY}: running pod"),
+        PageRow("Each finished pod, in its target", "sizing", f"{_TARGET_MEMORY}: finished pod"),
+    ),
     "takeover": (
         PageRow(
             "Takeover with 60 hours of events", "agent_takeover", "takeover with an old log, median"
@@ -128,7 +143,7 @@ TABLES: Final = {
             "Data read in that takeover", "agent_takeover", "data read with an old log, median"
         ),
         PageRow(
-            "Takeover while schema 20 is held",
+            "Takeover while the previous schema is held",
             "agent_takeover",
             "takeover with a held schema, median",
         ),
@@ -207,6 +222,33 @@ TABLES: Final = {
             "live, 100 clusters of 5,000 nodes: p99",
         ),
         PageRow("Memory of `mcs ui`", "page", "memory"),
+    ),
+    "disk": (
+        PageRow("Life of a minimal local pod", "sizing", "log: minimal local pod"),
+        PageRow("Life of a minimal remote pod", "sizing", "log: minimal remote pod"),
+        PageRow("Life of a typical local pod", "sizing", "log: typical local pod"),
+        PageRow("Life of a typical remote pod", "sizing", "log: typical remote pod"),
+        PageRow(
+            "Extra compactions for a typical remote pod, computed upper limit",
+            "sizing",
+            "log: extra compactions for a typical remote pod, at most",
+        ),
+        PageRow("Life of a pod that is not elected", "sizing", "log: typical other pod"),
+        PageRow(
+            "A running typical pod, in each compaction",
+            "sizing",
+            "log: running typical pod, per compaction",
+        ),
+        PageRow("A running typical pod, in each snapshot", "sizing", "snapshot: running pod"),
+        PageRow("Heartbeats of a cluster, per day", "sizing", "log: cluster, per day"),
+        PageRow(
+            "Heartbeats of a busy scheduler, per day", "sizing", "log: busy scheduler, per day"
+        ),
+        PageRow(
+            "Compressed size on a single NATS server",
+            "sizing",
+            "disk of each server with 1, as a share of the log",
+        ),
     ),
     "pods": (
         PageRow("A search, median", "page", f"{_POD_TABLE}, search in Chromium: p50"),
