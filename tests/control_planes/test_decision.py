@@ -328,6 +328,7 @@ async def test_a_high_priority_pod_preempts_a_lower_priority_pod(federation, nam
     (message,) = blocks(page, "text")
     message = message.strip().replace("default/", f"{namespace}/")
     message = message.replace("kind-c2 node node-0", "c2 node gpu-0")
+    message = message.replace("kubernetes-admin", "admin")
     for plane in (source, target):
         await plane.apply([priority_class])
     async with extra_nodes(target, "gpu", labels={"gpu": ""}), replayed_log(federation) as log:
