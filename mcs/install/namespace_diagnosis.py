@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -14,6 +14,7 @@ from mcs.app.history import create_history
 from mcs.app.log_source import LogSource, open_nats
 from mcs.deployment.manifests import RELAY_VARIABLE, parse_agent_roles
 from mcs.errors import ClusterError, McsError
+from mcs.events.observations import ClusterHeartbeat
 from mcs.install.checks.collectors import installation
 from mcs.install.checks.collectors.consent import (
     collect_consent_facts,
@@ -22,6 +23,10 @@ from mcs.install.checks.collectors.consent import (
 from mcs.install.checks.consent.abilities import AbilityResult, check_abilities
 from mcs.install.checks.consent.facts import ConsentFacts
 from mcs.install.contexts import KubeContextConnection, connect_to_kube_contexts
+
+_UNREACHED: Final = "none of the selected kubeconfig contexts reaches this cluster"
+# Only a heartbeat says whether a cluster has a relay.
+_STARTING: Final = "its agent has not sent a heartbeat yet: run this command again in a moment"
 
 
 class NamespaceDiagnosis(NamedTuple):
@@ -72,7 +77,8 @@ async def diagnose_namespace(
             except ClusterError as error:
                 clusters[context.uid] = replace(known, error=error.message or str(error))
 
-        await asyncio.gather(*(read(each) for each in opened if each.uid in clusters))
+        started = {uid for uid, known in clusters.items() if known.error != _STARTING}
+        await asyncio.gather(*(read(each) for each in opened if each.uid in started))
     ordered = sorted(clusters.values(), key=lambda each: each.name)
     return NamespaceDiagnosis(check_abilities(namespace, ordered), warnings)
 
@@ -98,7 +104,7 @@ async def _list_members(source: LogSource) -> dict[str, ConsentFacts]:
             name=name,
             roles=member.roles,
             has_relay=member.heartbeat.relay,
-            error="none of the selected kubeconfig contexts reaches this cluster",
+            error=_STARTING if member.heartbeat == ClusterHeartbeat() else _UNREACHED,
         )
         for name, member in state.membership.members.items()
         if not member.removed

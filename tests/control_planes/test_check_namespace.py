@@ -6,9 +6,13 @@ import json
 import pytest
 
 from mcs.commands.check import EXIT_CHECK_FAILED
+from mcs.events import codec, subjects
+from mcs.events.frames import ObservationFrame
+from mcs.events.observations import ClusterJoined
 from tests.control_planes.pods import DOMAIN, path, pod
+from tests.control_planes.replayed_log import replayed_log
 from tests.docs.federation_shell import FederationShell
-from tools.federation import Federation
+from tools.federation import Federation, keep_stopped
 from tools.polling import eventually
 
 pytestmark = pytest.mark.kubernetes
@@ -30,6 +34,7 @@ def federation():
         await federation.start()
         await federation.planes["c2"].add_nodes(1)
         await federation.planes["c2"].apply(STORAGE_CLASS)
+        await wait_for_heartbeats(federation)
 
     try:
         asyncio.run(start())
@@ -41,6 +46,16 @@ def federation():
 @pytest.fixture
 def shell(federation, tmp_path):
     return FederationShell(federation, tmp_path)
+
+
+async def wait_for_heartbeats(federation):
+    """Wait until each agent has reported whether its cluster has a relay."""
+    async with replayed_log(federation) as log:
+        await log.read_to("the first heartbeats", have_both_reported_a_relay)
+
+
+def have_both_reported_a_relay(state):
+    return sum(member.heartbeat.relay for member in state.membership.members.values()) == 2
 
 
 async def run(shell, *commands):
@@ -166,3 +181,21 @@ async def test_without_nats_credentials_the_agents_deployments_name_the_clusters
     assert code == 0, output
     assert "clusters may be left out" in output
     assert "can run pods from c1 in c2, from c2 in c1" in output
+
+
+async def test_a_cluster_without_a_heartbeat_is_not_said_to_lack_a_relay(federation, shell):
+    """This test runs last, because it removes c2."""
+    identity = await federation.planes["c2"].api.get("/api/v1/namespaces/kube-system")
+    join = ClusterJoined(id="starting", uid=identity["metadata"]["uid"])
+    frame = ObservationFrame(cluster="c2", channel=subjects.CLUSTER, at="", events=(join,))
+    async with keep_stopped(federation.agents["c2"]), replayed_log(federation) as replay:
+        await federation.mcs("cluster", "remove", "c2", "--confirm-dead")
+        await replay.read_to("the removal", lambda state: state.membership.members["c2"].removed)
+        log = await federation.connect()
+        await log.append([(subjects.observation("c2", subjects.CLUSTER), codec.encode(frame))])
+        await log.close()
+
+        _, rows = await check(shell, "-n default")
+
+    assert "has not sent a heartbeat yet" in str(rows["services"])
+    assert "mcs install c2 --relay" not in list_commands(*rows.values())
