@@ -83,7 +83,7 @@ class ForecastAccuracyTracker(Listener):
         """Record which pods were deferred or placed, and make a forecast after a whole cycle."""
         frame = message.frame
         for event in frame.events:
-            if isinstance(event, PodDeferred) and event.group is None:
+            if isinstance(event, PodDeferred) and event.group is None and not event.is_restated:
                 self._deferred.append(event.uid)
             elif isinstance(event, PodPlaced):
                 review = self._reviews.get(event.uid)

@@ -142,7 +142,7 @@ def test_a_preemption_appears_in_the_explanations_of_both_pods():
     world.proxies("kind-c1", proxy("batch", cpu=3000))
     world.cycle()
     needs = (Dependency(**urgent),)
-    world.proxies("kind-c1", proxy("report", cpu=3000, dependencies=needs))
+    world.proxies("kind-c1", proxy("report", cpu=3000, dependencies=needs, user="kubernetes-admin"))
     world.cycle()
 
     for uid in ("batch", "report"):
