@@ -33,6 +33,7 @@ from mcs.events.observations import (
     ProxyObserved,
 )
 from mcs.query.pods.excerpt import PodExcerpt
+from mcs.query.pods.restatements import drop_restatements
 from mcs.query.pods.shared_deferrals import SharedDeferralTracker, drop_superseded
 from mcs.text.log_lines import LogLine
 from mcs.text.pod_names import ProxyName, split_placement_id_leniently
@@ -139,7 +140,7 @@ def build_pod_history(
 
     `lines` must be in chronological order.
     """
-    pod_lines = drop_superseded(line for line in lines if line.uid == uid)
+    pod_lines = drop_superseded(drop_restatements(line for line in lines if line.uid == uid))
     first_ns = pod_lines[0].time_ns if pod_lines else until_ns
     created_ns = get_pod_creation_time_ns(pod_lines)
     tracker = PodStageTracker()

@@ -32,6 +32,7 @@ from mcs.query.pods.event_filter import build_event_filter, to_name_argument
 from mcs.query.pods.excerpt import read_excerpt_by_name
 from mcs.query.pods.pod_history import PodStage, PodStageTracker, get_pod_creation_time_ns
 from mcs.query.pods.references import NameArgument
+from mcs.query.pods.restatements import is_restatement
 from mcs.query.pods.shared_deferrals import SharedDeferralTracker, is_superseded
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
@@ -118,6 +119,8 @@ class PodSpanBuilder:
 
     def apply(self, line: LogLine) -> list[PodSpan]:
         """Process the log's next event, and return the trace spans that the event completes."""
+        if is_restatement(line):
+            return []
         return [span for each in self._shared.expand(line) for span in self._apply_to_pod(each)]
 
     def _apply_to_pod(self, line: LogLine) -> list[PodSpan]:

@@ -30,15 +30,7 @@ class SharedDeferralTracker:
         self._reasons: dict[str, object] = {}
 
     def expand(self, line: LogLine) -> list[LogLine]:
-        """Return the log's next line, and a copy for each other pod whose reasons it changes.
-
-        A deferral that a compaction repeats is not part of any history, so it returns no line.
-        """
-        lines = self._track(line)
-        is_restated = isinstance(line.event, PodDeferred) and line.event.is_restated
-        return [] if is_restated else lines
-
-    def _track(self, line: LogLine) -> list[LogLine]:
+        """Return the log's next line, and a copy for each other pod whose reasons it changes."""
         event, lines = line.event, [line]
         if isinstance(event, PodDeferred) or ends_wait(line):
             self._remove(line.uid)

@@ -17,6 +17,7 @@ from mcs.events.frames import DecisionFrame
 from mcs.log.positions import StreamPositions
 from mcs.projections.state import State
 from mcs.query.cache.fact_sources import VerdictEvidenceIndex
+from mcs.query.pods.restatements import drop_restatements
 from mcs.query.pods.shared_deferrals import SharedDeferralTracker, drop_superseded
 from mcs.query.why.answer import PodAnswer
 from mcs.query.why.pod_answer import answer_for_deleted_pod, answer_for_pod
@@ -74,7 +75,7 @@ class ProxyExplanationBuilder:
         shared = SharedDeferralTracker(lambda line: line.uid == uid)
         lines = [each for line in lines for each in shared.expand(line)]
         own = (each for each in lines if uid in {each.uid, *get_preempted_uids(each)})
-        return cls(uid, pod, drop_superseded(own))
+        return cls(uid, pod, drop_superseded(drop_restatements(own)))
 
     def record_verdicts(self, state: State, frame: DecisionFrame) -> None:
         """Record the clusters' verdicts if the cycle of `frame` places or defers the proxy.

@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from mcs.events.decisions import PodDeferred, Policy
+from mcs.events.decisions import PodDeferred
 from mcs.events.groups import Group
 from mcs.events.observations import OperatorAction, ProxyGone
 from mcs.query.pods.pod_trace import PodSpanBuilder
 from mcs.text.log_lines import LogFormatter
-from tests.log_builder import World, delegate, namespace, node, pod, proxy
+from tests.log_builder import World, namespace, node, pod, proxy
 from tests.query.why.worlds import GpuWorld
 from tests.stored_log import exported
 from tests.support import command_line
@@ -47,50 +47,6 @@ def test_a_history_has_each_change_of_the_reasons_once(log, run, command, uid, c
     assert text.count(f"pod-{uid} is waiting") == count
     assert ("cordoned" in text) == (uid != "c")
     assert "pod-z" not in text
-
-
-@pytest.fixture
-def compacted_world():
-    """A log in which two pods wait during three compactions, before a cordon updates them."""
-    world = World(Policy(summary_messages=10))
-    world.join("c1", node(cpu=200))
-    world.proxies("c1", proxy("busy"))
-    world.cycle()
-    world.proxies("c1", *map(proxy, "ab"))
-    deferrals = []
-    for _ in range(3):
-        for _ in range(100):
-            world.delegates("c1", "c1", delegate("busy.1", node="n1"))
-        while events := world.cycle():
-            deferrals += [each for each in events if isinstance(each, PodDeferred)]
-    assert sum(each.is_restated for each in deferrals) == 6
-    world.command(id="1", verb=OperatorAction.CORDON, cluster="c1")
-    world.cycle()
-    return world
-
-
-@pytest.mark.parametrize("command", ["why", "history", "log"])
-def test_a_history_has_no_deferral_that_a_compaction_repeats(
-    compacted_world, tmp_path, run, command
-):
-    compacted_world.now_ns = compacted_world.observations[0][2]
-    log = exported(compacted_world, tmp_path / "log")
-
-    _, text, _ = run(command, "default/pod-a", "--log", log)
-
-    assert text.count("pod-a is waiting") == 2
-
-
-def test_a_trace_has_no_deferral_that_a_compaction_repeats(compacted_world):
-    compacted_world.command(id="2", verb=OperatorAction.UNCORDON, cluster="c1")
-    compacted_world.capacity("c1", node("n2"))
-    compacted_world.cycle()
-    builder = PodSpanBuilder()
-
-    lines = lines_of(compacted_world, LogFormatter())
-    spans = [span for line in lines for span in builder.apply(line)]
-
-    assert str(spans).count("pod-b is waiting") == 2
 
 
 def test_why_at_an_earlier_time_has_no_later_update(log, run):
