@@ -191,11 +191,10 @@ async def test_an_outdated_backup_is_rejected_until_an_operator_accepts_it(feder
     last_event = json.loads((await federation.mcs("log", "--all", "--json")).splitlines()[-1])
     (list_delegates,) = find_documented("kubectl", "get", "pods")
     delegates = json.loads(await target.kubectl(*list_delegates, "--output=json"))["items"]
-    assert [item["metadata"]["name"] for item in delegates][-2:] == [
-        f"c1-{NAMESPACE}-known",
-        f"c1-{NAMESPACE}-lost",
-    ]
-    # Kubernetes truncates creation times to whole seconds.
+    # Kubernetes truncates creation times to whole seconds, so the earlier pods have no fixed order.
+    *earlier, newest = (item["metadata"]["name"] for item in delegates)
+    assert f"c1-{NAMESPACE}-known" in earlier
+    assert newest == f"c1-{NAMESPACE}-lost"
     assert delegates[-1]["metadata"]["creationTimestamp"][:19] >= last_event["time"][:19]
     page = read_page(PAGE)
     marks = {**delegates[-1]["metadata"]["labels"], **delegates[-1]["metadata"]["annotations"]}
