@@ -150,7 +150,8 @@ class ClusterStatus:
         self.schema = summary.schema
         self.grow_after_s = summary.grow_after_s
         self._set_order(fair_sharing=summary.fair_sharing)
-        self.lost = {cluster.name for cluster in summary.clusters if cluster.lost}
+        # A removed cluster keeps its last status in the summary, but rejoins without a recovery.
+        self.lost = {each.name for each in summary.clusters if each.lost and not each.removed}
         for cluster in summary.clusters:
             if cluster.removed and cluster.name not in self.removed:
                 self.removed[cluster.name] = ClusterRemoval(sequence=sequence, based_on=based_on)

@@ -8,9 +8,11 @@ from mcs.events import codec, subjects
 from mcs.events.decisions import (
     ClusterLost,
     CompactionStarted,
+    Policy,
     SchedulerHeartbeat,
 )
 from mcs.events.event import LogPosition
+from mcs.events.observations import OperatorAction
 from mcs.events.summaries import FederationSummary, KnownCluster
 from mcs.log.agent_start import WHOLE_LOG, find_agent_start
 from mcs.log.cluster_status import ClusterStatus
@@ -20,8 +22,10 @@ from mcs.ports import Stream
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.snapshots import MemorySnapshots
 from tests.decisions.placements import ID, placed, updated, withdrawn
+from tests.log_builder import World
 from tests.support.aged_log import age_log
 from tests.support.log_traffic import CountedLog
+from tests.support.logs import WorldLog
 from tests.support.members import Log, running
 from tools.aging.history import LogAge
 
@@ -117,3 +121,24 @@ async def test_a_compaction_does_not_undo_the_loss_of_a_cluster_in_the_same_cycl
     await status.run(follow=False)
 
     assert status.lost == {"c2"}
+
+
+async def test_a_summary_does_not_make_a_removed_cluster_lost_again():
+    """No decision would end that status, because a cluster that rejoins starts as a new member."""
+    world = World(Policy(summary_messages=1))
+    world.join("c2")
+    world.cycle()
+    world.tick(5, times=30)
+    assert any(isinstance(each, ClusterLost) for each in world.cycle())
+    world.command(id="1", verb=OperatorAction.REMOVE, cluster="c2")
+    events = []
+    for _ in range(3):
+        world.tick(0.01, times=20)
+        events += world.cycle()
+    assert events[-1].summary.clusters[0].removed
+    status = ClusterStatus(WorldLog(world).connection)
+
+    await status.run(follow=False)
+
+    assert status.lost == set()
+    assert status.removed.keys() == {"c2"}
