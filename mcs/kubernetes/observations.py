@@ -323,8 +323,10 @@ def observe_delegate(
     # failed pod is the user's original pod, so mcs cannot retry it in another cluster.
     started = has_delegate_started(status, deleting=deleting) or (is_local and phase.ended)
     # A pod with a nominated node waits for preempted pods to end, or for its volumes to be bound.
-    # `UnhandledPodTimer` reports a problem if that takes too long.
-    is_progressing = started or bool(pod.status.nominated_node_name)
+    # `UnhandledPodTimer` reports a problem if that takes too long. The nomination can remain in the
+    # status after the binding, and must not hide a problem on the node.
+    is_nominated = bool(pod.status.nominated_node_name) and not pod.spec.node_name
+    is_progressing = started or is_nominated
     return DelegateObserved(
         placement=placement,
         namespace=pod.metadata.namespace,

@@ -344,6 +344,22 @@ def test_a_delegate_with_a_nominated_node_has_no_start_problem():
     assert observe_delegate(pod(labels=DELEGATE, status=status), "u-0.1", KEYS).problem == ""
 
 
+@pytest.mark.parametrize(
+    ("status", "problem"),
+    [
+        ({"phase": "Failed", "reason": "OutOfcpu"}, "OutOfcpu"),
+        (
+            {"containerStatuses": [{"name": "a", "state": {"waiting": {"reason": "ErrImagePull"}}}]},
+            "ErrImagePull",
+        ),
+    ],
+)
+def test_a_nomination_does_not_hide_the_problem_of_a_bound_delegate(status, problem):
+    bound = pod(labels=DELEGATE, nodeName="n1", status={**status, "nominatedNodeName": "n1"})
+
+    assert observe_delegate(bound, "u-0.1", KEYS).problem == problem
+
+
 def test_a_delegate_with_a_foreign_scheduling_gate_has_a_start_problem():
     gated = {"schedulingGates": [{"name": "kueue.x-k8s.io/admission"}]}
 
