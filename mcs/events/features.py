@@ -75,6 +75,7 @@ class SchemaFeatures(NamedTuple):
             that a starting agent reads only the end of the log.
         recorded_builds: The state keeps the builds of the scheduler and the agents, which would
             otherwise be lost when their first events are trimmed.
+        checked_early_ends: A fair cycle that ends early still ends conflicting reservations.
     """
 
     delayed_delegates: Annotated[bool, 2]
@@ -128,6 +129,7 @@ class SchemaFeatures(NamedTuple):
     placement_users: Annotated[bool, 21] = False
     start_summaries: Annotated[bool, 21] = False
     recorded_builds: Annotated[bool, 21] = False
+    checked_early_ends: Annotated[bool, 21] = False
 
 
 _FIRST_SCHEMAS: Final[list[int]] = [

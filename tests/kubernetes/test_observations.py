@@ -349,7 +349,11 @@ def test_a_delegate_with_a_nominated_node_has_no_start_problem():
     [
         ({"phase": "Failed", "reason": "OutOfcpu"}, "OutOfcpu"),
         (
-            {"containerStatuses": [{"name": "a", "state": {"waiting": {"reason": "ErrImagePull"}}}]},
+            {
+                "containerStatuses": [
+                    {"name": "a", "state": {"waiting": {"reason": "ErrImagePull"}}}
+                ]
+            },
             "ErrImagePull",
         ),
     ],

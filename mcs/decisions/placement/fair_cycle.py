@@ -54,6 +54,10 @@ class FairCycle(PlacementCycle):
             self._budget.try_add_decision(move)
             return False
         if not self.take_turns():
+            if self._state.features.checked_early_ends:
+                # A withdrawn holder waits again, and another pod may have reserved its nodes since.
+                for release in self._reservations.finish(is_complete=False):
+                    self._budget.try_add_decision(release)
             return False
         reviews = FairReservations(self.evaluator, self._wakeups.lot, self._reservations)
         decisions = reviews.decide(self._reserve, self.placed)

@@ -3,6 +3,8 @@
 import pytest
 
 from mcs.decisions.cycle import decide
+from mcs.events.decisions import NodesReserved, PodPlaced, ReservedNode
+from tests.log_builder import node
 from tests.support.crowded_world import CrowdedWorld
 from tests.support.shared_fleet import SharedFleet, build_nodes, count_by_source
 
@@ -183,3 +185,29 @@ def test_the_older_backlog_of_a_namespace_does_not_use_the_nodes_of_its_gang():
     gang = fleet.submit("a/x", 2, cores=4, is_gang=True)
 
     assert gang[0] in turn_over(fleet, 30)
+
+
+def test_a_cycle_that_places_a_holder_leaves_no_node_with_two_holders():
+    """Two pods hold the same node if the placement of the first one is withdrawn."""
+    fleet = SharedFleet(node("large", cpu=4000), node("small", cpu=1000), reserve_after_s=300)
+    fleet.submit("a/x", cores=2)
+    fleet.settle()
+    for team, cores, name in ("a/y", 4, "large"), ("b/x", 4, "large"), ("c/x", 1, "small"):
+        (uid,) = fleet.submit(team, cores=cores)
+        source, space = team.split("/")
+        reserved = NodesReserved(
+            uid=uid,
+            source=source,
+            namespace=space,
+            name=f"pod-{uid}",
+            nodes=(ReservedNode(cluster="pool", name=name, requests={"cpu": 1000 * cores}),),
+            shortfall=1,
+            review_at_s=fleet.now_ns // 10**9 + 600,
+        )
+        fleet._append((reserved,))
+
+    placed = [each.uid for each in fleet.cycle() if isinstance(each, PodPlaced)]
+
+    assert placed == [uid]
+    held = [each.nodes[0].name for each in fleet.state.node_reservations.values()]
+    assert held.count("large") == 1
