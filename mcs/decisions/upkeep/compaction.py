@@ -132,12 +132,14 @@ def _restate_placements(state: State, budget: CycleBudget) -> bool:
 def _restate_deferrals(state: State, budget: CycleBudget) -> bool:
     """Restate the next deferrals, and return whether those were the last ones."""
     backlog, cursor = state.backlog, state.compaction.deferral_cursor
-    # A placement has another subject than a deferral, so an agent could read it first.
-    placed = {event.uid for event in budget.accepted_decisions if isinstance(event, PodPlaced)}
+    # This cycle's decision about a pod replaces its last deferral. A placement also has another
+    # subject than a deferral, so an agent could read it first.
+    decisions = budget.accepted_decisions
+    decided = {event.uid for event in decisions if isinstance(event, PodPlaced | PodDeferred)}
     deferred = (
         uid
         for uid, proxy in backlog.proxies.items()
-        if proxy.deferred is not None and uid > cursor and uid not in placed
+        if proxy.deferred is not None and uid > cursor and uid not in decided
     )
     uids = heapq.nsmallest(MAX_PLACEMENTS, deferred)
     events = (_restate_deferral(state, backlog.proxies[uid]) for uid in uids)

@@ -94,6 +94,19 @@ def test_a_compaction_restates_every_deferral_once_over_several_cycles(world, mo
     world.replay()
 
 
+def test_a_compaction_does_not_restate_a_deferral_that_the_same_cycle_replaces(world):
+    world.proxies("c1", proxy("waiting", cpu=50_000))
+    settle(world)
+    report_statuses(world, 200)
+    assert select(world.cycle(), CompactionStarted)
+    world.proxies("c1", proxy("waiting", cpu=9500))
+
+    events = world.cycle()
+
+    assert [each.is_restated for each in select(events, PodDeferred)] == [False]
+    assert select(events, CompactionCompleted)
+
+
 def test_a_restatement_does_not_undo_an_update_in_the_same_cycle(world):
     report_statuses(world, 100)
     assert select(world.cycle(), CompactionStarted)
