@@ -78,7 +78,8 @@ async def store_snapshot(log: JetStream) -> State:
     infos = {stream: await log.info(stream) for stream in Stream}
     name = format_snapshot_name(state.decided.sequence, base=False)
     await JetStreamSnapshots(log.connection).save(name, encode_snapshot(state, infos, time.time()))
-    await log.append(build_cycle_frames(state, state.term, (SchedulerHeartbeat(),)).messages)
+    cycle = build_cycle_frames(state, state.term, (SchedulerHeartbeat(),))
+    await log.append(cycle.messages, expected_last=cycle.after)
     return state
 
 

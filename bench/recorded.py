@@ -58,7 +58,7 @@ from mcs.query.audit.export import copy_log_to_archive
 from mcs.testing.event_log import MemoryBroker
 
 # This number is part of the cache key. Increase it whenever the generator's output changes.
-GENERATION: Final = 5
+GENERATION: Final = 6
 _CLUSTERS: Final = tuple(f"c{number}" for number in range(1, 9))
 _NODES: Final = 40
 _NS_PER_S: Final = 1_000_000_000

@@ -14,7 +14,7 @@ from typing import Any, Final, TypeVar
 import aiohttp
 
 from mcs.adapters.nats.event_log import JetStream
-from mcs.ports import StoredMessage
+from mcs.ports import StoredMessage, Stream
 
 _MESSAGES_PER_BATCH: Final = 500
 T = TypeVar("T")
@@ -23,8 +23,10 @@ WebClient = aiohttp.ClientSession
 
 async def store(log: JetStream, messages: list[StoredMessage]) -> None:
     """Store messages in order, and wait for an acknowledgement only once per batch."""
+    # NATS stores the streams independently, so the last message of each needs an acknowledgement.
+    last_numbers = {Stream.of(each.subject): number for number, each in enumerate(messages, 1)}
     for number, each in enumerate(messages, start=1):
-        if number % _MESSAGES_PER_BATCH and number < len(messages):
+        if number % _MESSAGES_PER_BATCH and number not in last_numbers.values():
             await log.connection.publish(each.subject, each.data)
         else:
             await log.append([(each.subject, each.data)])
