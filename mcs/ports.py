@@ -168,11 +168,31 @@ class Storage(Protocol):
         """
 
 
+class NameIndexStore(Protocol):
+    """A store of the numbered shards of the name index (`mcs.log.name_index`).
+
+    Each method takes one request, and raises `Unavailable` if that request fails.
+    """
+
+    async def load(self, shard: int) -> bytes:
+        """Return the content of a shard, or empty bytes if the shard does not exist."""
+
+    async def save(self, shard: int, data: bytes) -> None:
+        """Save or replace a shard atomically."""
+
+    async def clear(self) -> None:
+        """Delete all shards."""
+
+
 class Snapshots(Protocol):
     """A store of named snapshots of the scheduler's state.
 
     Snapshots shorten startup, and callers must expect that they can be lost.
     """
+
+    @property
+    def name_index(self) -> NameIndexStore | None:
+        """The part of the store that holds the name index, or None if there is no such part."""
 
     async def names(self) -> list[str]:
         """Return the names of all snapshots, the most recently saved first.

@@ -170,6 +170,8 @@ class FaultyLog(ProcessLog):
 class FaultySnapshots:
     """A scheduler's snapshot store, which uses its NATS connection and corrupts some snapshots."""
 
+    name_index = None
+
     def __init__(
         self,
         instance: ProcessInstance,

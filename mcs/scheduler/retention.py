@@ -119,6 +119,8 @@ class LogTrimmer:
             if base is None or base == self._base:
                 return
             head = await self._validate_base(snapshots, fork, format_snapshot_name(base, base=True))
+            if base < self._erased:
+                await self._clear_name_index(snapshots, head.observed.sequence)
             await storage.trim(Stream.DECISIONS, base + 1)
             await storage.trim(Stream.OBSERVATIONS, head.observed.sequence + 1)
             self._base = base
@@ -140,6 +142,13 @@ class LogTrimmer:
             _logger.exception("cannot trim the log: unexpected error")
         finally:
             self._trimming = None
+
+    async def _clear_name_index(self, snapshots: Snapshots, erased_upto: int) -> None:
+        """Delete the name index before an erasure, because `mcs erase` waits only for the trim."""
+        # A restarted scheduler repeats the last trim, and must keep the index that was built since.
+        is_pending = (await self._log.info(Stream.OBSERVATIONS)).first <= erased_upto
+        if is_pending and snapshots.name_index is not None:
+            await snapshots.name_index.clear()
 
     async def _choose_base(self, decided: list[int]) -> int | None:
         """Return the sequence of the newest base snapshot beyond the retention period, or None.

@@ -10,6 +10,25 @@ import asyncio
 from mcs.errors import BadSnapshot, Unavailable
 
 
+class MemoryNameIndexStore:
+    """An in-memory implementation of the `NameIndexStore` interface."""
+
+    def __init__(self) -> None:
+        self.shards: dict[int, bytes] = {}
+
+    async def load(self, shard: int) -> bytes:
+        """Return the content of a shard, or empty bytes if the shard does not exist."""
+        return self.shards.get(shard, b"")
+
+    async def save(self, shard: int, data: bytes) -> None:
+        """Save or replace a shard."""
+        self.shards[shard] = data
+
+    async def clear(self) -> None:
+        """Delete all shards."""
+        self.shards.clear()
+
+
 class MemorySnapshots:
     """An in-memory implementation of the `Snapshots` interface, backed by a dictionary.
 
@@ -18,6 +37,7 @@ class MemorySnapshots:
 
     def __init__(self, bucket: dict[str, bytes] | None = None) -> None:
         self.bucket: dict[str, bytes] = {} if bucket is None else bucket
+        self.name_index = MemoryNameIndexStore()
         self.connected = True
 
     def cut(self) -> None:

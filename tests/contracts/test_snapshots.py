@@ -42,6 +42,20 @@ async def test_saving_under_an_existing_name_replaces_the_snapshot(world):
         assert await subject.load("a") == b"new"
 
 
+async def test_the_shards_of_the_name_index_are_separate_from_the_snapshots(world):
+    async with world:
+        subject = await world.snapshots()
+        await subject.save("a", b"state")
+        for shard, data in (1, b"old"), (1, b"new"), (10, LARGE):
+            await subject.name_index.save(shard, data)
+
+        assert [await subject.name_index.load(each) for each in (0, 1, 10)] == [b"", b"new", LARGE]
+        assert await subject.names() == ["a"]
+        await subject.name_index.clear()
+        assert await subject.name_index.load(1) == b""
+        assert await subject.load("a") == b"state"
+
+
 async def test_a_snapshot_can_be_deleted_twice(world):
     async with world:
         subject = await world.snapshots()

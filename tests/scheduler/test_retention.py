@@ -159,6 +159,24 @@ async def test_an_operators_erase_command_trims_all_earlier_events_from_the_log(
         assert first(terms, Stream.DECISIONS) == begins
 
 
+async def test_an_erasure_deletes_the_name_index_before_the_events_and_only_once():
+    async with Terms(keep_s=1e6, trim_every_s=1e6) as terms:
+        scheduler = terms.start("s1")
+        await eventually(lambda: scheduler.active)
+        terms.agents.join("c1", node())
+        await scheduler.snapshots.name_index.save(0, b"old names")
+        terms.agents.command(id="1", verb=OperatorAction.ERASE, by="ann")
+        await eventually(lambda: first(terms, Stream.OBSERVATIONS) > 1)
+        assert not scheduler.snapshots.name_index.shards
+
+        scheduler.kill()
+        successor = terms.start("s2")
+        await successor.snapshots.name_index.save(0, b"new names")
+        await eventually(lambda: successor.active)
+        await asyncio.sleep(30)
+        assert successor.snapshots.name_index.shards
+
+
 @pytest.mark.parametrize("fault", ["slow snapshot", "failed request"])
 async def test_an_erasure_does_not_wait_for_the_next_regular_trim(monkeypatch, fault):
     save, names, failures = MemorySnapshots.save, MemorySnapshots.names, []

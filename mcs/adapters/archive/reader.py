@@ -215,6 +215,8 @@ class ExportedSnapshotStore:
     manifest does not list the recent snapshot, because readers validate it against the log.
     """
 
+    name_index = None
+
     def __init__(self, folder: Path, base: str) -> None:
         self._folder = folder
         self._base = base

@@ -37,10 +37,16 @@ BUCKET: Final = "mcs-snapshots"
 STREAM: Final = f"OBJ_{BUCKET}"
 CHUNK_PREFIX: Final = f"$O.{BUCKET}.C."
 METADATA_PREFIX: Final = f"$O.{BUCKET}.M."
+# The shards of the name index are chunks without a metadata message. Earlier releases therefore do
+# not mistake them for snapshots, and purge them after a rollback (decision 0071).
+_NAME_INDEX_PREFIX: Final = f"{CHUNK_PREFIX}name-index."
 
 _NO_STORE: Final = (
     f"there is no object store {BUCKET} in NATS; run `mcs streams apply` to create it"
 )
+# This header makes a message replace all earlier messages on its subject.
+_REPLACE_EARLIER: Final = {"Nats-Rollup": "sub"}
+_HEADER_BYTES: Final = 64
 _CHUNK_BYTES: Final = 128 * 1024
 # This zlib level is ten times as fast as level 9, and its output is a third larger.
 _ZLIB_LEVEL: Final = 1
@@ -63,11 +69,38 @@ class _ObjectMetadata(msgspec.Struct, kw_only=True):
     deleted: bool = False
 
 
+class JetStreamNameIndexStore:
+    """An implementation of `mcs.ports.NameIndexStore` that stores each shard in one message."""
+
+    def __init__(self, connection: NatsConnection) -> None:
+        self._connection = connection
+
+    async def load(self, shard: int) -> bytes:
+        """Return the content of a shard, or empty bytes if the shard does not exist."""
+        stored = await _get(self._connection, {"last_by_subj": f"{_NAME_INDEX_PREFIX}{shard}"})
+        return stored.data if stored else b""
+
+    async def save(self, shard: int, data: bytes) -> None:
+        """Save or replace a shard."""
+        # The server closes the connection if a message exceeds its limit, which includes headers.
+        if len(data) + _HEADER_BYTES > self._connection.max_payload:
+            raise Unavailable(f"shard {shard} of the name index exceeds max_payload of NATS")
+        try:
+            await _publish(self._connection, f"{_NAME_INDEX_PREFIX}{shard}", data, _REPLACE_EARLIER)
+        except LogError as error:
+            raise Unavailable(f"shard {shard} of the name index was not saved: {error}") from error
+
+    async def clear(self) -> None:
+        """Delete all shards."""
+        await _purge(self._connection, f"{_NAME_INDEX_PREFIX}>")
+
+
 class JetStreamSnapshots:
     """An implementation of `mcs.ports.Snapshots` that uses a NATS object store."""
 
     def __init__(self, connection: NatsConnection) -> None:
         self._connection = connection
+        self.name_index = JetStreamNameIndexStore(connection)
 
     async def names(self) -> list[str]:
         """Return the names of all snapshots, most recently saved first."""
@@ -91,7 +124,7 @@ class JetStreamSnapshots:
         sequence = 0
         for number in range(1, meta.chunks + 1):
             request = {"seq": sequence + 1, "next_by_subj": CHUNK_PREFIX + meta.nuid}
-            chunk = await self._get(request)
+            chunk = await _get(self._connection, request)
             if chunk is None:
                 raise BadSnapshot(f"snapshot {name}: chunk {number} of {meta.chunks} is missing")
             sequence = chunk.sequence
@@ -113,18 +146,17 @@ class JetStreamSnapshots:
         ]
         try:
             for chunk in chunks:
-                await self._publish(CHUNK_PREFIX + nuid, chunk)
+                await _publish(self._connection, CHUNK_PREFIX + nuid, chunk)
             digest = await asyncio.to_thread(_compute_digest, chunks)
             meta = _ObjectMetadata(
                 name=name, nuid=nuid, size=len(compressed), chunks=len(chunks), digest=digest
             )
             encoded = msgspec.json.encode(meta)
-            # The rollup header makes this message replace any earlier metadata for the name.
-            await self._publish(_build_meta_subject(name), encoded, {"Nats-Rollup": "sub"})
+            await _publish(self._connection, _build_meta_subject(name), encoded, _REPLACE_EARLIER)
         except LogError as error:
             raise Unavailable(f"snapshot {name} was not saved: {error}") from error
         if replaced is not None:
-            await self._purge(CHUNK_PREFIX + replaced.nuid)
+            await _purge(self._connection, CHUNK_PREFIX + replaced.nuid)
         await self._purge_orphans(name)
 
     async def delete(self, name: str) -> None:
@@ -132,8 +164,8 @@ class JetStreamSnapshots:
         meta = await self._get_metadata(name)
         if meta is not None:
             # Purge the metadata first, so that no reader finds an object with missing chunks.
-            await self._purge(_build_meta_subject(name))
-            await self._purge(CHUNK_PREFIX + meta.nuid)
+            await _purge(self._connection, _build_meta_subject(name))
+            await _purge(self._connection, CHUNK_PREFIX + meta.nuid)
 
     async def _purge_orphans(self, saved: str) -> None:
         """Delete old snapshot chunks that an interrupted upload left without a metadata message.
@@ -151,9 +183,11 @@ class JetStreamSnapshots:
         for subject in await self._list_subjects(CHUNK_PREFIX):
             if subject.removeprefix(CHUNK_PREFIX) in referenced:
                 continue
+            if subject.startswith(_NAME_INDEX_PREFIX):
+                continue
             last = await self._get_last(subject)
             if last is not None and last.time_ns < newest.time_ns - _ORPHAN_AGE_NS:
-                await self._purge(subject)
+                await _purge(self._connection, subject)
 
     async def _get_metadata(self, name: str) -> _ObjectMetadata | None:
         message = await self._get_last(_build_meta_subject(name))
@@ -167,24 +201,27 @@ class JetStreamSnapshots:
         return sorted(response.state.subjects or {})
 
     async def _get_last(self, subject: str) -> StoredMessage | None:
-        return await self._get({"last_by_subj": subject})
+        return await _get(self._connection, {"last_by_subj": subject})
 
-    async def _get(self, request: dict[str, object]) -> StoredMessage | None:
-        try:
-            return await get_message(self._connection, STREAM, request)
-        except NoStream as error:
-            raise Unavailable(_NO_STORE) from error
 
-    async def _publish(self, subject: str, data: bytes, headers: Headers | None = None) -> None:
-        reply = await self._connection.request(subject, data, headers=headers)
-        _raise_for_error(decode_response(reply, PubAck).error)
+async def _get(connection: NatsConnection, request: dict[str, object]) -> StoredMessage | None:
+    try:
+        return await get_message(connection, STREAM, request)
+    except NoStream as error:
+        raise Unavailable(_NO_STORE) from error
 
-    async def _purge(self, subject: str) -> None:
-        endpoint = f"STREAM.PURGE.{STREAM}"
-        response = await call_jetstream_api(
-            self._connection, endpoint, ApiResponse, {"filter": subject}
-        )
-        _raise_for_error(response.error)
+
+async def _publish(
+    connection: NatsConnection, subject: str, data: bytes, headers: Headers | None = None
+) -> None:
+    reply = await connection.request(subject, data, headers=headers)
+    _raise_for_error(decode_response(reply, PubAck).error)
+
+
+async def _purge(connection: NatsConnection, subject: str) -> None:
+    endpoint = f"STREAM.PURGE.{STREAM}"
+    response = await call_jetstream_api(connection, endpoint, ApiResponse, {"filter": subject})
+    _raise_for_error(response.error)
 
 
 def _build_meta_subject(name: str) -> str:

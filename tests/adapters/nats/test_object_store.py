@@ -72,6 +72,32 @@ async def test_saving_a_snapshot_purges_old_chunks_left_by_interrupted_uploads(
         await log.close()
 
 
+async def test_the_name_index_is_neither_purged_nor_listed_as_an_object(tmp_path, monkeypatch):
+    monkeypatch.setattr(object_store, "_ORPHAN_AGE_NS", 0)
+    async with embedded_server(tmp_path) as server:
+        log = await connect(server.url)
+        await create_or_validate_streams(log)
+        await log.snapshots.name_index.save(3, b"shard")
+        await log.snapshots.save("a", b"state")
+
+        assert await log.snapshots.name_index.load(3) == b"shard"
+        store = await log.connection.client.jetstream().object_store(BUCKET)
+        assert [each.name for each in await store.list()] == ["a"]
+        await log.close()
+
+
+async def test_a_shard_that_is_too_large_does_not_break_the_connection(tmp_path):
+    async with embedded_server(tmp_path) as server:
+        log = await connect(server.url)
+        await create_or_validate_streams(log)
+
+        with pytest.raises(Unavailable, match="exceeds max_payload"):
+            await log.snapshots.name_index.save(0, bytes(log.connection.max_payload - 1))
+        assert not await log.snapshots.name_index.load(0)
+        assert not log.disconnects
+        await log.close()
+
+
 async def chunk_subjects(log):
     info = await log.connection.client.jsm().stream_info(STREAM, subjects_filter=CHUNK_PREFIX + ">")
     return sorted(info.state.subjects or {})
