@@ -8,8 +8,10 @@ from typing import Final
 
 import msgspec
 
+from mcs.log.name_index import NameUse, is_name_absent
 from mcs.log.points_in_time import ResolvedPointInTime, include_resulting_decisions
 from mcs.log.positions import StreamPositions
+from mcs.names import PodKey
 from mcs.ports import Stream
 from mcs.projections.state import State
 from mcs.projections.timeline import Timeline
@@ -31,6 +33,7 @@ from mcs.query.reader import StateReader
 from mcs.query.status.web_view import WebUiFederationView, build_web_view
 from mcs.query.why.explainer import PodExplainer, PodExplanation
 from mcs.text.log_lines import LogFormatter
+from mcs.text.pod_names import PodNameIndex
 from mcs.text.styled_text import to_plain_text
 
 _NS_PER_MS: Final = 1_000_000
@@ -204,7 +207,7 @@ class CachedHistory:
                     compare=compare,
                 )
             except NotInLog:
-                if is_complete:
+                if is_complete or await self._is_absent_before(key, cluster, since):
                     raise
                 # The pod may have been deleted before the part of the log that has been read.
                 await self.cache.read_older_segment(since)
@@ -216,3 +219,20 @@ class CachedHistory:
             if is_past and self.cache.lacks_older_events(uid):
                 await self.cache.request_older_segment()
             return pods
+
+    async def _is_absent_before(
+        self, pod: PodKey | NameArgument, cluster: str, position: StreamPositions
+    ) -> bool:
+        """Return whether the name index proves that the log lacks a pod up to a position."""
+        reader = self._reader
+        keys = (pod,) if isinstance(pod, PodKey) else pod.pods
+        for key in keys:
+            use = NameUse(is_pod=True, namespace=key.namespace, source=cluster)
+            if not await is_name_absent(
+                reader.log, reader.snapshots, key.name, use, upto=position.observations
+            ):
+                return False
+        # If all reports of a pod were trimmed, later decisions can still name the pod.
+        names = PodNameIndex()
+        names.record_state(await reader.load_initial_state())
+        return not any(PodKey(each.namespace, each.name) in keys for each in names.proxies.values())

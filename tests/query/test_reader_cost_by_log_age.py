@@ -20,6 +20,7 @@ from mcs.query.reader import StateReader
 from mcs.query.scoped.client import ScopedQueryClient
 from mcs.query.scoped.server import QueryServer
 from mcs.runtime.control.queries import forward_query
+from mcs.scheduler.name_indexer import update_name_index
 from mcs.scheduler.rehearsal import rehearse_policy
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
@@ -220,6 +221,46 @@ async def test_the_query_server_searches_the_log_only_once_for_mistyped_names(co
                 await client.why(refer_to(name))
 
     assert log.traffic.messages - before <= 2
+
+
+async def add_name_index(log):
+    await update_name_index(log.broker.connect(), log.snapshots.name_index, LeapingClock())
+
+
+async def mistype_on_query_server(log):
+    async with serve_queries(log) as client:
+        # The last pod exists, but a tenant must not notice that from the cost of a query.
+        elsewhere = PodOrWorkload(namespace="other", name="job-3")
+        for reference in refer_to("servise-1"), refer_to("trian", "job"), elsewhere:
+            with pytest.raises(NotInLog, match="no elected pod"):
+                await client.why(reference)
+
+
+async def mistype_in_web_ui(log):
+    cached = open_history(log).cached()
+    async with run_in_background(cached.follow()):
+        with pytest.raises(NotInLog, match="similar pod names: default/service-1"):
+            await cached.explain("default/servise-1")
+
+
+@pytest.mark.parametrize("mistype", [mistype_on_query_server, mistype_in_web_ui])
+async def test_a_server_reads_no_more_from_an_old_log_for_a_mistyped_name(connect, mistype):
+    traffic = {}
+    for hours in YOUNG, OLD, TRIMMED:
+        log = connect(hours)
+        await add_name_index(log)
+        await mistype(log)
+        traffic[hours] = log.traffic
+    check_traffic(traffic)
+
+
+async def test_the_name_index_hides_no_deleted_pod_from_the_servers(connect):
+    log = connect(OLD)
+    await add_name_index(log)
+    cached = open_history(log).cached()
+    async with serve_queries(log) as client, run_in_background(cached.follow()):
+        assert (await client.why(refer_to("job-701"))).pod.cluster
+        assert await cached.explain("default/job-701", cluster="c1")
 
 
 async def test_the_query_server_reads_back_only_to_a_deleted_pod(connect):

@@ -1,6 +1,7 @@
 """Searches the log for the pods that a name refers to, starting with the newest events.
 
 The search uses the newest snapshot and the proxy subject, on which clusters report elected pods.
+In the older part of the log, it skips the segments that the name index rules out.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import msgspec
 from mcs.durations import SECOND_NS
 from mcs.events import subjects
 from mcs.events.observations import ProxyDeleting, ProxyGone, ProxyObserved
+from mcs.log.name_index import ANY_USE, NameUse, look_up_name
 from mcs.log.positions import StreamPositions
 from mcs.names import PodKey
 from mcs.ports import StoredMessage
@@ -30,6 +32,9 @@ from mcs.text.amounts import format_clock_time
 from mcs.text.pod_names import PodNameIndex, ProxyName
 
 PROXY_SUBJECT: Final = subjects.observation("*", subjects.PROXY)
+# A name can occur in every segment without being the answer, for example as the prefix of all pods.
+# Such segments only improve the suggestions, so a search reads this many budgets of them at most.
+_BUDGETS_FOR_SUGGESTIONS: Final = 5
 
 
 class FoundPod(msgspec.Struct, kw_only=True):
@@ -83,18 +88,20 @@ class PodSearch:
         scan: The reader of the proxy subject.
     """
 
-    def __init__(self, log: RecentLog, snapshot: State, name: str, cluster: str) -> None:
+    def __init__(self, log: RecentLog, snapshot: State, name: NameArgument, cluster: str) -> None:
         self.log = log
         self.snapshot = snapshot
         self.cluster = cluster
         self.pods: dict[str, FoundPod] = {}
         self.reports: list[StoredMessage] = []
         self.scan = SubjectScan(log, PROXY_SUBJECT, self._receive, log.moment.ends)
-        self._name = name
-        self._bytes = name.encode(errors="replace")
+        self._name = name.likeliest.name
+        self._uses = [NameUse(not each.kind, each.namespace) for each in name.meanings]
+        self._bytes = self._name.encode(errors="replace")
         self._pattern = re.compile(rb'["/]' + re.escape(self._bytes) + rb'["/-]')
         self.snapshot_position = StreamPositions.from_state(snapshot)
         self._has_announced = False
+        self._has_tried_index = False
 
     async def read_recent(self) -> None:
         """Find the pods in the snapshot and in the newest reports."""
@@ -132,6 +139,9 @@ class PodSearch:
         Before a long search, the user gets a notice. The notice suggests names that are similar
         to `key`, so that the user can stop the search for a mistyped name.
         """
+        if not (is_found() or self.scan.is_complete or self._has_tried_index):
+            self._has_tried_index = True
+            await self._read_with_index(is_found)
         if self.log.snapshots and not self.log.reader.export:
             await self.scan.read_to(self.snapshot_position, is_found)
         if not (is_found() or self.scan.is_complete or self._has_announced):
@@ -173,6 +183,19 @@ class PodSearch:
     def describe_missing_pod(self, key: PodKey, at: str) -> str:
         """Say that there is no pod with a name, and suggest the pods that the user may mean."""
         return describe_missing_pod(self._list_known_names(), key, self.cluster, at)
+
+    async def _read_with_index(self, is_found: Callable[[], bool]) -> None:
+        """Make the scan skip the segments that lack the name, and read a few of the others."""
+        reader = self.log.reader
+        locations = await look_up_name(reader.log, reader.snapshots, self._name)
+        if locations is None:
+            return
+        # Suggestions come from the newest reports, so these are needed even without the name.
+        await self.scan.fill_budget(is_found)
+        self.scan.skip(locations.list_ranges_without(ANY_USE))
+        limit = self.scan.count + _BUDGETS_FOR_SUGGESTIONS * self.log.budget_messages
+        await self.scan.read_to(self.log.beginning, lambda: is_found() or self.scan.count >= limit)
+        self.scan.skip(locations.list_ranges_without(self._uses))
 
     def _list_known_names(self) -> list[ProxyName]:
         names = PodNameIndex()
@@ -221,7 +244,7 @@ async def start_pod_search(
     moment = await reader.locate_point_in_time(at)
     log = RecentLog(reader, moment, is_unlimited=whole_log)
     snapshot, _ = await asyncio.gather(reader.snapshot_before(moment.ends), log.load())
-    search = PodSearch(log, snapshot, name.likeliest.name, cluster)
+    search = PodSearch(log, snapshot, name, cluster)
     await search.read_recent()
     return search
 

@@ -7,7 +7,7 @@ read with subject filters, which skip the heartbeats and the pods of other clust
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 from copy import copy
 from functools import lru_cache
@@ -181,7 +181,8 @@ class SubjectScan:
 
     Attributes:
         subject: The subject filter.
-        position: The sequence after which the subject has been read.
+        position: The sequence after which the subject has been read or skipped.
+        count: The number of messages that have been read.
     """
 
     def __init__(
@@ -194,9 +195,10 @@ class SubjectScan:
         self._log = log
         self._top = self.position = top.get_sequence(self.stream)
         self._beginning = log.beginning.get_sequence(self.stream)
-        self._count = 0
+        self.count = 0
         self._window = 0
         self._window_count = 0
+        self._skipped: list[range] = []
 
     @property
     def is_complete(self) -> bool:
@@ -204,10 +206,16 @@ class SubjectScan:
         return self.position <= self._beginning
 
     def continue_with(self, receive: MessageCallback) -> SubjectScan:
-        """Return a copy of this scan that passes the older messages to another callback."""
+        """Return a copy of this scan that passes all older messages to another callback."""
         scan = copy(self)
         scan.receive = receive
+        scan.skip(())
         return scan
+
+    def skip(self, ranges: Sequence[range]) -> None:
+        """Leave out some sorted ranges of sequences, instead of the ranges of earlier calls."""
+        self._skipped = [*ranges]
+        self._pass_skipped_ranges()
 
     def has_reached(self, floor: StreamPositions) -> bool:
         """Return whether the scan has read all messages after a position."""
@@ -237,11 +245,22 @@ class SubjectScan:
         while not self.is_complete and self.position > lowest and not until():
             # A small remainder of the budget is not worth further round trips.
             if (
-                self._count >= self._log.budget_messages * 3 // 4
+                self.count >= self._log.budget_messages * 3 // 4
                 and self.position <= self._recent_start
             ):
                 return
-            await self._read_window(lowest, self._log.budget_messages - self._count)
+            await self._read_window(lowest, self._log.budget_messages - self.count)
+
+    async def fill_budget(self, until: Callable[[], bool]) -> None:
+        """Read until a condition is true or `count` reaches the budget, however far back."""
+        budget = self._log.budget_messages
+        while not self.is_complete and self.count < budget and not until():
+            await self._read_window(self._beginning, budget)
+
+    def _pass_skipped_ranges(self) -> None:
+        while self._skipped and self._skipped[-1].stop > self.position:
+            before = self._skipped.pop().start - 1
+            self.position = min(self.position, max(self._beginning, before))
 
     @property
     def _recent_start(self) -> int:
@@ -258,12 +277,15 @@ class SubjectScan:
             low = max(
                 self._beginning, lowest, self.position - max(window, self._log.budget_messages)
             )
+        if self._skipped:
+            low = max(low, self._skipped[-1][-1])
         messages = await self._log.read(self.subject, low, self.position)
         for stored in reversed(messages):
             self.receive(stored)
         self._window = self.position - low
         self._window_count = len(messages)
-        self._count += len(messages)
+        self.count += len(messages)
         self.position = low
-        progress = QueryProgress("searching", self._top - low, self._top - self._beginning)
-        self._log.reader.on_progress(progress)
+        self._pass_skipped_ranges()
+        done = self._top - self.position
+        self._log.reader.on_progress(QueryProgress("searching", done, self._top - self._beginning))

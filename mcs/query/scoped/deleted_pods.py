@@ -7,11 +7,12 @@ from collections.abc import Sequence
 from typing import Final
 
 from mcs.durations import SECOND_NS
+from mcs.log.name_index import NameUse, is_name_absent
 from mcs.log.points_in_time import ResolvedPointInTime
 from mcs.log.positions import StreamPositions
-from mcs.ports import EventLog
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.pods.references import PodOrWorkload
+from mcs.query.reader import StateReader
 from mcs.query.scoped.answers import QueryScope
 from mcs.query.why.answers import find_pods
 from mcs.query.why.last_run import DeletedPod, LastRunFinder
@@ -24,7 +25,7 @@ _NS_PER_MS: Final = 1_000_000
 
 
 async def find_deleted_pods(
-    log: EventLog,
+    reader: StateReader,
     cache: LogCache,
     moment: ResolvedPointInTime,
     scope: QueryScope,
@@ -39,15 +40,22 @@ async def find_deleted_pods(
         needs.
     """
     deadline_s = asyncio.get_running_loop().time() + MAX_WAIT_S
+    # The lookup is limited to the caller's scope. Otherwise, the time that a query takes would
+    # reveal which names other namespaces and clusters have used.
+    use = NameUse(not reference.kind, reference.namespace, scope.source)
     while True:
         # The cache can read more during the search, so note beforehand what the search covers.
         since, since_ns = cache.read_since, cache.read_since_ms * _NS_PER_MS
         covers_namespace = cache.is_complete or since_ns < scope.oldest_pod_ns
-        finder = LastRunFinder(log, cache, moment)
+        finder = LastRunFinder(reader.log, cache, moment)
         pods = await finder.find(reference, scope.source, scope.oldest_pod_ns)
         if covers_namespace:
             return pods
         if pods and await _begins_after(cache, since, scope, reference, pods):
+            return pods
+        if not pods and await is_name_absent(
+            reader.log, reader.snapshots, reference.name, use, upto=since.observations
+        ):
             return pods
         try:
             async with asyncio.timeout_at(deadline_s):

@@ -157,8 +157,8 @@ class QueryServer:
     ) -> bytes:
         """Return the response about deleted pods, or `not_found` if the log has no such pods."""
         reference = PodOrWorkload(namespace=scope.namespace or "", name=query.name, kind=query.kind)
-        log, cache = self._history.reader.log, self._cached.cache
-        pods = await find_deleted_pods(log, cache, moment, scope, reference)
+        cache = self._cached.cache
+        pods = await find_deleted_pods(self._history.reader, cache, moment, scope, reference)
         if pods is None:
             problem = msgspec.msgpack.decode(not_found, type=QueryResponse).error
             note = (

@@ -14,6 +14,7 @@ from mcs.query.pods.pod_history import build_pod_history
 from mcs.query.pods.shared_deferrals import SharedDeferralTracker
 from mcs.query.reader import StateReader
 from mcs.runtime.timestamps import format_metav1_time
+from mcs.scheduler.name_indexer import update_name_index
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.fork import InlineFork
 from mcs.testing.snapshots import MemorySnapshots
@@ -97,6 +98,12 @@ class AgedLog:
             patch.setattr(ScriptedAgents, "batches", hours * _BATCHES_PER_HOUR)
             await age_log(log.broker, log.snapshots, age=age)
         return log
+
+    async def update_name_index(self):
+        await update_name_index(self.broker.connect(), self.snapshots.name_index, LeapingClock())
+
+    def without_name_index(self):
+        return AgedLog(self.broker, MemorySnapshots(self.snapshots.bucket))
 
     def open(self):
         """Return a `History` whose notices, progress and traffic are recorded."""
