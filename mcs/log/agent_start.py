@@ -1,7 +1,8 @@
 """Finds the positions at which a starting agent or relay begins to read the log.
 
 The scheduler regularly summarizes the federation, and each summary names the newest compaction that
-has restated all pods. A start therefore reads only the end of the log (decision 0070).
+has restated all pods. A start therefore reads only the end of the log (decision 0070). In a schema
+without summaries, a start reads the events since the daily compaction.
 """
 
 from __future__ import annotations
@@ -10,9 +11,16 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
+import msgspec
+
 from mcs.errors import BadFrame
 from mcs.events import codec, subjects
-from mcs.events.decisions import CompactionStarted, Decision, SchedulerHeartbeat
+from mcs.events.decisions import (
+    CompactionCompleted,
+    CompactionStarted,
+    Decision,
+    SchedulerHeartbeat,
+)
 from mcs.events.event import LogPosition
 from mcs.events.features import get_features
 from mcs.events.frames import DecisionFrame, digest
@@ -88,7 +96,7 @@ async def find_agent_start(
     observations = infos[Stream.OBSERVATIONS]
     if sum(info.last - info.first + 1 for info in infos.values()) > SHORT_LOG_MESSAGES:
         subject = subjects.GLOBAL_DECISIONS
-        found = await search_backward(log, Stream.DECISIONS, subject, _parse_summary)
+        found = await search_backward(log, Stream.DECISIONS, subject, _SummaryParser().parse)
         if found is not None:
             position, summary = found
             pods = await _find_start_of_pods(log, summary.compaction, predecessor)
@@ -101,28 +109,49 @@ async def find_agent_start(
     )
 
 
-def _parse_summary(
-    stored: StoredMessage, following: StoredMessage | None
-) -> tuple[StreamPositions, FederationSummary] | None:
-    """Return a message's summary and the position before it, if a scheduler wrote the message."""
-    # Most messages are plain heartbeats, and this test is much faster than decoding them.
-    if following is None or b'"clusters"' not in stored.data:
+class _SummaryParser:
+    """A parser of the federation-wide decisions, which must receive the newest message first."""
+
+    def __init__(self) -> None:
+        self._completed_compactions: set[int] = set()
+
+    def parse(
+        self, stored: StoredMessage, following: StoredMessage | None
+    ) -> tuple[StreamPositions, FederationSummary] | None:
+        """Return a message's summary and the position before it, if a scheduler has written one."""
+        # Most messages are plain heartbeats, and this test is much faster than decoding them.
+        is_relevant = b'"clusters"' in stored.data or b'"compaction.completed"' in stored.data
+        frame = _decode(stored) if is_relevant else None
+        if frame is None:
+            return None
+        for event in frame.events:
+            if isinstance(event, CompactionCompleted):
+                self._completed_compactions.add(event.started)
+            summary = self._choose_summary(event, stored.sequence)
+            if summary is not None and _is_confirmed(stored, following):
+                return _get_position_before_cycle(stored.sequence, frame), summary
         return None
-    frame, successor = _decode(stored), _decode(following)
-    # A foreign message can claim anything, but no later decision refers to it (decision 0031).
-    position = LogPosition(sequence=stored.sequence, digest=digest(stored.subject, stored.data))
-    if frame is None or successor is None or successor.previous_on_subject != position:
-        return None
-    for event in frame.events:
+
+    def _choose_summary(self, event: Decision, sequence: int) -> FederationSummary | None:
         summary = get_summary(event)
-        # The start of a compaction names no earlier compaction, so it is the best summary only in
-        # a schema that has no others.
-        if summary is not None and (
-            isinstance(event, SchedulerHeartbeat)
-            or not get_features(summary.schema).start_summaries
-        ):
-            return _get_position_before_cycle(stored.sequence, frame), summary
-    return None
+        if summary is None or isinstance(event, SchedulerHeartbeat):
+            return summary
+        # A completed compaction is the best summary only in a schema that has no others.
+        features = get_features(summary.schema)
+        if features.start_summaries or sequence not in self._completed_compactions:
+            return None
+        # Such a compaction restates no deferrals. A scheduler that supports ungated pods defers all
+        # waiting pods again instead.
+        compaction = sequence if features.ungated_pods else 0
+        return msgspec.structs.replace(summary, compaction=compaction)
+
+
+def _is_confirmed(stored: StoredMessage, following: StoredMessage | None) -> bool:
+    """Return whether the next message on a decision's subject refers to that decision."""
+    # A foreign message can claim anything, but no later decision refers to it (decision 0031).
+    successor = _decode(following) if following is not None else None
+    position = LogPosition(sequence=stored.sequence, digest=digest(stored.subject, stored.data))
+    return successor is not None and successor.previous_on_subject == position
 
 
 async def _find_start_of_pods(

@@ -11,6 +11,7 @@ any order of events (decision 0001). Listeners are called after each event has b
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections import Counter
 from collections.abc import Callable, Collection
@@ -18,7 +19,7 @@ from typing import Final
 
 from mcs.errors import Unavailable
 from mcs.events import Decision, Observation, subjects
-from mcs.events.decisions import PlacementDecision, PlacementWithdrawn, ProxyReleased
+from mcs.events.decisions import PlacementDecision, PlacementWithdrawn, PodPlaced, ProxyReleased
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.log.agent_start import WHOLE_LOG, AgentStart
@@ -68,7 +69,8 @@ class PlacementLedger:
             log, Stream.OBSERVATIONS, observed, after=after.observations
         )
         self._log = log
-        self._has_skipped_decisions = after.decisions > 0
+        self._skipped_decisions = after.decisions
+        self._has_read_decisions = asyncio.Event()
         self._own = own
         # Observations of delegates that were read before the decision that placed them, by
         # placement id.
@@ -109,7 +111,7 @@ class PlacementLedger:
             Unavailable: The log was trimmed in the meantime, so observations for some decisions are
                 missing. Continuing could recreate a delegate that has already ended.
         """
-        await self.decisions.caught_up.wait()
+        await self._has_read_decisions.wait()
         await self.observations.caught_up.wait()
         based_on, first = self.decisions.based_on, self.observations.floor
         if based_on is not None and based_on + 1 < first:
@@ -132,6 +134,10 @@ class PlacementLedger:
                 # only cluster whose reports about that placement are accepted.
                 await self.decisions.caught_up.wait()
             tasks.create_task(self.observations.run(self._observe))
+            await self.decisions.caught_up.wait()
+            if self._own:
+                await self._read_omitted_bookings()
+            self._has_read_decisions.set()
 
     async def read_earlier_ends(self, ids: Collection[str]) -> None:
         """Fold the withdrawals and releases of some placements from the part that `run` skipped.
@@ -152,12 +158,42 @@ class PlacementLedger:
                 if isinstance(event, PlacementWithdrawn | ProxyReleased) and event.placement in ids
             )
 
-        if not ids or not self._has_skipped_decisions:
+        if not ids or not self._skipped_decisions:
             return
-        consumer = StreamConsumer(self._log, Stream.DECISIONS, self.decisions.subject)
-        await consumer.run(collect, follow=False)
+        await self._read_again(collect)
         for stored, event in ends:
             self._notify(stored, event, self.ledger.apply(event, sequence=stored.sequence))
+
+    async def _read_omitted_bookings(self) -> None:
+        """Read the nodes and requests that a compaction before schema 21 has not restated.
+
+        A target needs them only until the delegate has started.
+        """
+        sequences = {
+            each.decided
+            for each in self.ledger.placements.values()
+            if each.holds_capacity
+            and each.decided <= self._skipped_decisions
+            and not (each.started or each.node or each.requests)
+        }
+        if not sequences:
+            return
+        first_stored = (await self._log.info(Stream.DECISIONS)).first
+        sequences = {each for each in sequences if each >= first_stored}
+
+        def restore(stored: StoredMessage, frame: DecisionFrame) -> None:
+            for event in frame.events:
+                if isinstance(event, PodPlaced) and stored.sequence in sequences:
+                    self.ledger.restore_booking(event)
+
+        if sequences:
+            await self._read_again(restore, after=min(sequences) - 1)
+
+    async def _read_again(
+        self, handler: Callable[[StoredMessage, DecisionFrame], None], *, after: int = 0
+    ) -> None:
+        consumer = StreamConsumer(self._log, Stream.DECISIONS, self.decisions.subject, after=after)
+        await consumer.run(handler, follow=False)
 
     def _decide(self, stored: StoredMessage, frame: DecisionFrame) -> None:
         for event in frame.events:

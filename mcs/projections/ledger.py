@@ -156,6 +156,13 @@ class Ledger:
         self._digest.mark_changed(placement.id)
         return placement
 
+    def restore_booking(self, event: PodPlaced) -> None:
+        """Add the node and the requests of an original decision to its restated placement."""
+        if placement := self.placements.get(event.placement):
+            placement.node = placement.node or event.node
+            placement.requests = event.requests
+            self._digest.mark_changed(placement.id)
+
     def mark_evicted(self, id: str) -> None:
         """Record that the proxy of this placement was evicted."""
         if placement := self.placements.get(id):

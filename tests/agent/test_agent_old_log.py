@@ -1,6 +1,7 @@
 """An agent starts from the end of an old log, and acts as if it had read all of the log."""
 
 import contextlib
+import dataclasses
 
 import pytest
 
@@ -8,14 +9,14 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.agent.membership import check_cluster_name, fetch_cluster_uid
 from mcs.errors import BadSettings
 from mcs.events import codec
-from mcs.events.decisions import CompactionCompleted
+from mcs.events.decisions import CompactionCompleted, Policy
 from mcs.kubernetes.kinds import EVENTS, LEASES, NODES, PODS
 from mcs.log import agent_start
 from mcs.log.agent_start import find_agent_start
 from mcs.log.target_heartbeats import TargetHeartbeats
 from mcs.ports import Stream
 from mcs.relay.service_connections import ServiceConnector
-from mcs.settings import LeaseSettings
+from mcs.settings import LeaseSettings, SchedulerSettings
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.snapshots import MemorySnapshots
 from tests.relay.service_relays import Relays
@@ -176,6 +177,32 @@ async def test_a_restarted_agent_knows_why_a_pod_has_been_waiting_since_before_a
 
         pod = await old.source.get(PODS, "huge", namespace="default")
         assert any("c2" in each.message for each in pod.status.conditions)
+
+
+async def test_agents_that_start_at_a_compaction_of_a_held_schema_know_all_pods(monkeypatch):
+    settings = SchedulerSettings(hold_schema=20, policy=Policy(compact_every_s=300))
+    monkeypatch.setattr(scenario_federation, "SchedulerSettings", lambda: settings)
+    async with old_federation(dataclasses.replace(YOUNG, schema=20)) as old:
+        await old.do("create c1 default/web only=c2", "create c1 default/huge cpu=1000", "wait 5s")
+        (web,) = [
+            each
+            for each in old.get_context("c2").placements.ledger.placements.values()
+            if each.name == "web"
+        ]
+        await old.do("wait 400s", "kill agent c1")
+        before = await old.target.list(PODS)
+        erased = {"status": {"conditions": None}}
+        await old.source.patch(PODS, "huge", erased, namespace="default", subresource="status")
+
+        await old.do("kill agent c2", "start agent c1", "start agent c2", "wait 60s")
+
+        for name in ("c1", "c2"):
+            assert old.get_context(name).log_start.pods.decisions > web.decided
+        assert (await old.target.list(PODS)).items == before.items
+        huge = await old.source.get(PODS, "huge", namespace="default")
+        assert any("c2" in each.message for each in huge.status.conditions)
+        await old.do("delete c1 default/web grace=0s", "wait 10s")
+        assert await list_names(old.target) == []
 
 
 async def test_a_delegate_is_deleted_if_its_proxy_was_released_long_before_the_agent_returns(

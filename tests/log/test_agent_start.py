@@ -7,13 +7,16 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.events import codec, subjects
 from mcs.events.decisions import (
     ClusterLost,
+    CompactionCompleted,
     CompactionStarted,
+    PlacementRestated,
     Policy,
     SchedulerHeartbeat,
 )
 from mcs.events.event import LogPosition
 from mcs.events.observations import OperatorAction
 from mcs.events.summaries import FederationSummary, KnownCluster
+from mcs.log import agent_start
 from mcs.log.agent_start import WHOLE_LOG, find_agent_start
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
@@ -30,6 +33,8 @@ from tests.support.members import Log, running
 from tools.aging.history import LogAge
 
 pytestmark = pytest.mark.virtual_time
+
+CLUSTERS = (KnownCluster(name="c2", uid="u"),)
 
 
 async def build_old_log(**age):
@@ -66,15 +71,60 @@ async def test_a_short_log_is_read_from_its_beginning_without_a_search():
     assert log.traffic.messages == 0
 
 
-async def test_with_schema_20_only_the_heartbeats_before_the_daily_compaction_are_skipped():
-    broker = await build_old_log(schema=20)
+@pytest.mark.parametrize("schema", [10, 20])
+@pytest.mark.parametrize("create", [PlacementLedger.for_source, PlacementLedger.for_target])
+async def test_with_a_held_schema_an_older_log_costs_no_more(schema, create):
+    traffic = []
+    for hours in (26, 50):
+        broker = await build_old_log(schema=schema, hours=hours)
+        log = CountedLog(broker.connect())
+        placements = await read_live_placements(create(log, "c1", await find_agent_start(log)))
+        traffic.append(log.traffic)
 
-    start = await find_agent_start(broker.connect())
+        control = await read_live_placements(create(broker.connect(), "c1"))
+        assert control
+        assert placements.keys() == control.keys()
 
-    first = broker.streams[Stream.DECISIONS].get(start.federation.decisions + 1)
-    assert b"compaction.started" in first.data
-    assert [cluster.name for cluster in start.clusters] == ["c1", "c2"]
-    # The compactions of that schema omit facts that agents need about recent pods.
+    young, old = traffic
+    assert old.messages <= 1.1 * young.messages
+    assert old.requests <= young.requests
+
+
+async def test_with_a_held_schema_a_target_knows_the_node_of_a_pod_that_has_not_started(
+    monkeypatch,
+):
+    """The compactions of that schema omit the node, which tells the target how to scale up."""
+    monkeypatch.setattr(agent_start, "SHORT_LOG_MESSAGES", 0)
+    log = Log()
+    original = msgspec.structs.replace(placed(), node="node-1", requests={"cpu": 1000})
+    decided = log.decide(original, target="c2", source="c1")
+    started = log.decide(CompactionStarted(schema=20, clusters=CLUSTERS))
+    names = ("placement", "uid", "source", "target", "namespace", "name", "delegate", "digest")
+    restated = PlacementRestated(decided=decided, **{key: getattr(original, key) for key in names})
+    log.decide(restated, target="c2", source="c1")
+    log.decide(CompactionCompleted(started=started))
+    connection = log.broker.connect()
+
+    start = await find_agent_start(connection)
+    placements = await read_live_placements(PlacementLedger.for_target(connection, "c2", start))
+
+    assert start.pods.decisions == decided
+    assert placements == await read_live_placements(PlacementLedger.for_target(connection, "c2"))
+
+
+@pytest.mark.parametrize(("schema", "is_completed"), [(20, False), (6, True)])
+async def test_a_compaction_that_leaves_out_pods_is_no_start_for_them(
+    monkeypatch, schema, is_completed
+):
+    monkeypatch.setattr(agent_start, "SHORT_LOG_MESSAGES", 0)
+    log = Log()
+    log.decide(placed(), target="c2", source="c1")
+    started = log.decide(CompactionStarted(schema=schema, clusters=CLUSTERS))
+    log.decide(CompactionCompleted(started=started) if is_completed else SchedulerHeartbeat())
+    log.decide(SchedulerHeartbeat())
+
+    start = await find_agent_start(log.broker.connect())
+
     assert start.pods == StreamPositions(0, 0)
 
 
@@ -114,7 +164,7 @@ async def test_a_foreign_decision_is_skipped_if_it_is_the_first_that_a_reader_se
 
 async def test_a_compaction_does_not_undo_the_loss_of_a_cluster_in_the_same_cycle():
     log = Log()
-    compaction = CompactionStarted(schema=20, clusters=(KnownCluster(name="c2", uid="u"),))
+    compaction = CompactionStarted(schema=20, clusters=CLUSTERS)
     log.decide(ClusterLost(cluster="c2"), compaction)
     status = ClusterStatus(log.broker.connect())
 

@@ -27,10 +27,10 @@ def removes_a_lost_cluster(plan):
     return any(each.silent_s > LOST_AFTER_S for each in removals)
 
 
-def list_plans(count):
+def list_plans(count, schema):
     plans = filter(removes_a_lost_cluster, map(generate_plan, itertools.count(SUMMARIES_OFFSET)))
     return [
-        plan.replace(faults=(), trims=False, lost_after_s=LOST_AFTER_S)
+        plan.replace(faults=(), trims=False, lost_after_s=LOST_AFTER_S, schema=schema)
         for plan in itertools.islice(plans, count)
     ]
 
@@ -56,6 +56,11 @@ async def read_view(log, start, clusters):
                 for id, each in placements.ledger.placements.items()
                 if each.live
             }
+        view[name, "bookings"] = {
+            id: (each.node, each.requests)
+            for id, each in placements.ledger.placements.items()
+            if each.holds_capacity and not each.started
+        }
     return view
 
 
@@ -73,10 +78,11 @@ async def compare_views(messages, clusters):
     return start
 
 
+@pytest.mark.parametrize("schema", [0, 20], ids=["newest schema", "held schema"])
 @pytest.mark.parametrize("count", [3, pytest.param(60, marks=pytest.mark.soak)])
-def test_agents_know_the_same_with_and_without_summaries(count, monkeypatch):
+def test_agents_know_the_same_with_and_without_summaries(count, schema, monkeypatch):
     monkeypatch.setattr(agent_start, "SHORT_LOG_MESSAGES", 0)
-    for plan in list_plans(count):
+    for plan in list_plans(count, schema):
         with suppress_logging():
             messages = run(plan, keep_trace=True).log
         clusters = [each.name for each in plan.clusters]
@@ -85,4 +91,4 @@ def test_agents_know_the_same_with_and_without_summaries(count, monkeypatch):
         for until_ns in times_ns[step::step]:
             earlier = [each for each in messages if each.time_ns <= until_ns]
             start = run_virtually(compare_views(earlier, clusters))
-        assert start.federation.decisions > 0
+        assert start.pods.decisions > 0

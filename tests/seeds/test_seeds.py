@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from mcs.decisions.groups import group_states
-from simulator.campaign import run_block
+from mcs.log import agent_start
+from simulator.campaign import run_block, suppress_logging
 from simulator.checkers.group_transitions import describe_transition
 from simulator.plan_generator import (
     FIRST_FULL_FLEET_SEED,
@@ -16,7 +17,9 @@ from simulator.plan_generator import (
     FIRST_HIDDEN_RULES_SEED,
     FIRST_RESERVATIONS_SEED,
     SUMMARIES_OFFSET,
+    generate_plan,
 )
+from simulator.runner import run
 from tests.support.seeds import SEEDS
 
 FOUND = [
@@ -117,3 +120,20 @@ def test_agents_that_start_from_summaries_violate_no_invariant():
 def test_agents_that_start_from_summaries_violate_no_invariant_in_hundreds_of_simulations(first):
     begin = SUMMARIES_OFFSET + first
     assert told(run_block(begin, begin + 4 * BLOCK).failures) == []
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    "first", [0, FIRST_HIDDEN_RULES_SEED, FIRST_FULL_FLEET_SEED, FIRST_GROUPS_SEED]
+)
+def test_agents_that_start_from_compactions_of_a_held_schema_violate_no_invariant(
+    first, monkeypatch
+):
+    monkeypatch.setattr(agent_start, "SHORT_LOG_MESSAGES", 0)
+    begin = SUMMARIES_OFFSET + first
+    plans = [generate_plan(seed).replace(schema=20) for seed in range(begin, begin + 2 * BLOCK)]
+
+    with suppress_logging():
+        failures = {plan.seed: failure for plan in plans if (failure := run(plan).failure)}
+
+    assert failures == {}
