@@ -8,8 +8,8 @@ import logging
 
 from prometheus_client import CollectorRegistry
 
+from mcs.adapters.nats.consumer_upkeep import maintain_consumers
 from mcs.adapters.nats.event_log import JetStream
-from mcs.adapters.nats.idle_consumers import limit_ephemeral_consumers_forever
 from mcs.adapters.nats.tolerant_client import cancel_until_done
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.fork import ProcessFork
@@ -86,8 +86,8 @@ async def run_scheduler(
             run_busy_signal=lambda sender: _run_busy_signal(source, sender),
         )
         freeze_gc()
-        limiter = asyncio.create_task(limit_ephemeral_consumers_forever(log.connection, clock))
-        stack.push_async_callback(cancel_until_done, limiter)
+        upkeep = asyncio.create_task(maintain_consumers(log.connection, clock))
+        stack.push_async_callback(cancel_until_done, upkeep)
         await scheduler.run()
 
 

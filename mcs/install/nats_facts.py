@@ -9,9 +9,9 @@ from pathlib import Path
 import msgspec
 
 from mcs.adapters.certificates import get_days_until_expiry
+from mcs.adapters.nats.consumer_listing import count_consumers
 from mcs.adapters.nats.credentials_folder import CredentialsFolder, get_default_credentials_folder
 from mcs.adapters.nats.event_log import JetStream, is_remote_server_without_auth
-from mcs.adapters.nats.idle_consumers import count_consumers
 from mcs.adapters.nats.server_stats import (
     fetch_account_storage_usage,
     fetch_server_stats,

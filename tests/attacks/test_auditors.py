@@ -1,11 +1,22 @@
 """An auditor can use ordinary NATS subscriptions, but cannot write or disturb other readers."""
 
+import asyncio
 import json
 
 import pytest
+from nats.js.errors import APIError
 
+from mcs.adapters.nats import consumer_upkeep
+from mcs.adapters.nats.consumer_listing import count_consumers
+from mcs.adapters.nats.consumer_overflow import ALLOWANCE, make_room_for_consumers
+from mcs.adapters.nats.tolerant_client import cancel_until_done
+from mcs.app.log_source import LogSource
+from mcs.app.process import ProcessSettings
+from mcs.app.scheduler import run_scheduler
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
+from mcs.events.subjects import GLOBAL_DECISIONS
 from mcs.ports import Stream
+from mcs.settings import SchedulerSettings
 from tests.attacks.federation import AUDITOR, CLUSTERS, OPERATOR, SCHEDULER, SOON_S, running_server
 from tests.attacks.rights import encode
 
@@ -134,3 +145,57 @@ async def test_an_auditor_cannot_write_to_the_log_or_to_the_feed_of_decisions(tm
 
         assert [each.data for each in await read_until(feed, b"real")] == [b"real"]
         assert await read_last_sequences(scheduler) == [before[0], before[1] + 1]
+
+
+async def use_up_consumers(jetstream, prefix):
+    """Create durable consumers until NATS refuses another one."""
+    for number in range(1001):
+        try:
+            await jetstream.add_consumer(
+                "DECISIONS", durable_name=f"{prefix}{number}", mem_storage=True
+            )
+        except APIError:
+            return
+    pytest.fail("NATS has no limit on the number of consumers")
+
+
+@pytest.mark.parametrize("prefix", ["auditor-eve:run-", "run-", "mcs-"])
+async def test_mcs_starts_after_an_auditor_has_used_up_all_consumers(
+    tmp_path, monkeypatch, caplog, prefix
+):
+    monkeypatch.setattr("mcs.app.scheduler.freeze_gc", lambda: None)
+    monkeypatch.setattr(consumer_upkeep, "_OVERFLOW_INTERVAL_S", 0.5)
+    async with running_server(tmp_path) as federation:
+        await federation.change(add=[OTHER_AUDITOR])
+        victim = (await federation.attack(AUDITOR)).client.jetstream(timeout=SOON_S)
+        for name in (OWNED, "offline"):
+            await victim.add_consumer("DECISIONS", durable_name=name)
+        await use_up_consumers((await federation.attack(OTHER_AUDITOR)).client.jetstream(), prefix)
+        cluster = await federation.connect(CLUSTERS[0])
+        reader = await cluster.read(Stream.DECISIONS, subject=GLOBAL_DECISIONS)
+        assert await reader.next(timeout_s=0.3) == []
+
+        source = LogSource(url=federation.server.url, nats_dir=str(tmp_path), member=SCHEDULER)
+        scheduler = asyncio.create_task(
+            run_scheduler(source, SchedulerSettings(), ProcessSettings(metrics_port=0))
+        )
+        try:
+            assert await reader.next(timeout_s=SOON_S)
+        finally:
+            await cancel_until_done(scheduler)
+
+        for name in (OWNED, "offline"):
+            assert (await victim.consumer_info("DECISIONS", name)).name == name
+        assert f"such as {prefix}" in caplog.text
+
+
+async def test_no_consumer_is_deleted_while_nats_has_room(tmp_path):
+    async with running_server(tmp_path) as federation:
+        jetstream = (await federation.attack(AUDITOR)).client.jetstream()
+        for number in range(2 * ALLOWANCE):
+            await jetstream.add_consumer("DECISIONS", durable_name=f"x{number}", mem_storage=True)
+        scheduler = await federation.connect(SCHEDULER)
+
+        await make_room_for_consumers(scheduler.connection, Stream.DECISIONS)
+
+        assert await count_consumers(scheduler.connection, Stream.DECISIONS) == 2 * ALLOWANCE

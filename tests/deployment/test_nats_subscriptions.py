@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from nats.js.api import ConsumerConfig
 
-from mcs.adapters.nats import idle_consumers
+from mcs.adapters.nats import consumer_upkeep, idle_consumers
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.idle_consumers import limit_ephemeral_consumers
 from mcs.adapters.nats.streams import create_or_validate_streams
@@ -178,7 +178,7 @@ async def test_the_scheduler_makes_nats_delete_an_abandoned_ephemeral_consumer(
     tmp_path, monkeypatch
 ):
     monkeypatch.setattr("mcs.app.scheduler.freeze_gc", lambda: None)
-    monkeypatch.setattr(idle_consumers, "_CHECK_INTERVAL_S", 0.1)
+    monkeypatch.setattr(consumer_upkeep, "_OVERFLOW_INTERVAL_S", 0.005)
     monkeypatch.setattr(idle_consumers, "EPHEMERAL_IDLE_LIMIT_NS", 500_000_000)
     async with running_server(tmp_path) as federation:
         client = (await federation.attack(AUDITOR)).client

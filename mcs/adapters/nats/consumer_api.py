@@ -22,7 +22,8 @@ from mcs.errors import NoResponders, Unavailable, Uncertain
 from mcs.ports import StoredMessage, Stream
 
 NS_PER_S: Final = 1_000_000_000
-_INACTIVE_S: Final = 60.0
+IDLE_LIMIT_NS: Final = 60 * NS_PER_S
+"""The time after which NATS deletes an unused consumer of mcs."""
 _MAX_CONSUMERS: Final = 50
 """The number of consumers to create while trying to get one on the stream leader.
 
@@ -92,7 +93,7 @@ async def create_consumer(
         "replay_policy": "instant",
         "mem_storage": True,
         "num_replicas": 1,
-        "inactive_threshold": int(_INACTIVE_S * NS_PER_S),
+        "inactive_threshold": IDLE_LIMIT_NS,
     }
     if start is not None:
         config |= {"deliver_policy": "by_start_sequence", "opt_start_seq": start}
