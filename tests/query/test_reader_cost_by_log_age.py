@@ -12,6 +12,8 @@ import pytest
 from mcs.adapters.process.clock import SystemClock
 from mcs.app import log_source
 from mcs.install.checks.collectors.log import collect_event_log_health_data
+from mcs.log.positions import StreamPositions
+from mcs.names import PodKey
 from mcs.query.errors import NotInLog
 from mcs.query.history import History
 from mcs.query.listings.pods import PodFilter
@@ -261,6 +263,16 @@ async def test_the_name_index_hides_no_deleted_pod_from_the_servers(connect):
     async with serve_queries(log) as client, run_in_background(cached.follow()):
         assert (await client.why(refer_to("job-701"))).pod.cluster
         assert await cached.explain("default/job-701", cluster="c1")
+
+
+async def test_the_web_ui_does_not_rule_out_a_pod_whose_reports_were_trimmed(connect):
+    log = connect(TRIMMED)
+    await add_name_index(log)
+    is_absent = open_history(log).cached()._is_absent_before
+    ends = await StreamPositions.from_log(log)
+
+    assert not await is_absent(PodKey("default", "service-1"), "", ends)
+    assert await is_absent(PodKey("default", "servise-1"), "", ends)
 
 
 async def test_the_query_server_reads_back_only_to_a_deleted_pod(connect):

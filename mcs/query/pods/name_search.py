@@ -34,7 +34,7 @@ from mcs.text.pod_names import PodNameIndex, ProxyName
 PROXY_SUBJECT: Final = subjects.observation("*", subjects.PROXY)
 # A name can occur in every segment without being the answer, for example as the prefix of all pods.
 # Such segments only improve the suggestions, so a search reads this many budgets of them at most.
-_BUDGETS_FOR_SUGGESTIONS: Final = 5
+_BUDGETS_FOR_ANY_USE: Final = 5
 
 
 class FoundPod(msgspec.Struct, kw_only=True):
@@ -193,8 +193,10 @@ class PodSearch:
         # Suggestions come from the newest reports, so these are needed even without the name.
         await self.scan.fill_budget(is_found)
         self.scan.skip(locations.list_ranges_without(ANY_USE))
-        limit = self.scan.count + _BUDGETS_FOR_SUGGESTIONS * self.log.budget_messages
-        await self.scan.read_to(self.log.beginning, lambda: is_found() or self.scan.count >= limit)
+        limit = self.scan.count + _BUDGETS_FOR_ANY_USE * self.log.budget_messages
+        # Do not stop at the first match, because the next segments may have earlier pods with the
+        # name, or the reports of another cluster that uses the same UID.
+        await self.scan.read_to(self.log.beginning, lambda: self.scan.count >= limit)
         self.scan.skip(locations.list_ranges_without(self._uses))
 
     def _list_known_names(self) -> list[ProxyName]:

@@ -5,11 +5,15 @@ import random
 
 import pytest
 
+from mcs.events.decisions import PodPlaced
 from mcs.query.errors import NotInLog
 from mcs.query.explain_by_name import explain_by_name, read_histories_by_name
 from mcs.query.pods.history_table import history_to_json
 from mcs.query.pods.references import parse_name_argument
+from mcs.testing.snapshots import MemorySnapshots
+from tests.log_builder import World, node, proxy
 from tests.query.pods.aged_pods import AgedLog
+from tests.support.logs import WorldLog
 
 pytestmark = pytest.mark.virtual_time
 
@@ -116,6 +120,24 @@ async def test_a_search_with_the_index_agrees_with_the_plain_scan(logs):
 
     assert sum(isinstance(each, list) for each in results) > 10
     assert sum("similar pod names" in each for each in results) > 2
+
+
+async def test_a_second_cluster_that_reports_a_uid_hides_no_event_of_an_old_pod():
+    world = World()
+    world.join("c1", node())
+    world.join("c2")
+    for source in ("c1", "c2"):
+        world.proxies(source, proxy("old"))
+        for _ in range(100):
+            world.cycle()
+            world.proxies("c1")
+    log = AgedLog(WorldLog(world).broker, MemorySnapshots())
+    await log.update_name_index()
+
+    entries = await collect(log.open().events(pod="default/pod-old"))
+
+    assert any(isinstance(entry.event, PodPlaced) for entry in entries)
+    assert log.notices == []
 
 
 async def test_a_stale_index_is_combined_with_a_scan_of_the_newer_messages():
