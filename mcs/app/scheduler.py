@@ -28,6 +28,7 @@ from mcs.planning.forecast import forecast_if_federation_is_small
 from mcs.projections.state import State
 from mcs.runtime.retry import retry
 from mcs.scheduler.busy_signal import BusySignalSender
+from mcs.scheduler.name_indexer import maintain_name_index
 from mcs.scheduler.rehearsal import rehearse_policy
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
@@ -88,6 +89,10 @@ async def run_scheduler(
         freeze_gc()
         upkeep = asyncio.create_task(maintain_consumers(log.connection, clock))
         stack.push_async_callback(cancel_until_done, upkeep)
+        indexer = asyncio.create_task(
+            maintain_name_index(log, log.snapshots.name_index, clock, lambda: scheduler.active)
+        )
+        stack.push_async_callback(cancel_until_done, indexer)
         await scheduler.run()
 
 

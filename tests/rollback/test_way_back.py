@@ -17,6 +17,7 @@ from mcs.adapters.nats.streams import create_or_validate_streams
 from mcs.adapters.process.source_commit import identify_build
 from mcs.events import SCHEMA, codec
 from mcs.events.decisions import PodPlaced
+from mcs.log.name_index import SHARDS
 from mcs.log.ranges import read_message_range
 from mcs.ports import Stream
 from tests.log_builder import node, proxy
@@ -30,6 +31,19 @@ from tools.servers.nats import NatsServer
 pytestmark = [pytest.mark.live, pytest.mark.needs("git")]
 
 THIS = {}
+# This program saves a snapshot as if the last message in the store were old.
+SAVE_LATER = """
+import asyncio, sys
+from mcs.adapters.nats import event_log, object_store
+
+async def save():
+    object_store._ORPHAN_AGE_NS = 0
+    log = await event_log.connect(sys.argv[1])
+    await object_store.JetStreamSnapshots(log.connection).save("later", b"")
+    await log.close()
+
+asyncio.run(save())
+"""
 
 
 class Site:
@@ -123,6 +137,8 @@ async def test_the_release_continues_after_a_trim_and_a_failover(
         version = await site.run(THIS, "version")
         assert f"Scheduler:  {build} (schema {schema} held, " in version.stdout
         assert "You can roll back" in version.stderr
+        # The release must not mistake the name index for a snapshot.
+        await eventually(lambda: site.log.snapshots.name_index.load(SHARDS - 1))
         await site.succeed(THIS, "export", tmp_path / "export")
         await site.succeed(release, "verify", "--log", tmp_path / "export")
         # The pod template may keep the variable, and the release must ignore it.
@@ -130,6 +146,11 @@ async def test_the_release_continues_after_a_trim_and_a_failover(
         assert "is skipped" not in output
         for version in (release, THIS):
             await site.succeed(version, "verify")
+
+        # The release cannot erase names from the index, so it must delete the whole index.
+        done = await asyncio.to_thread(run_python, release, "-c", SAVE_LATER, site.server.url)
+        assert done.returncode == 0, done.stderr
+        assert not await site.log.snapshots.name_index.load(0)
 
 
 @pytest.mark.soak
