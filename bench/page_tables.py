@@ -211,6 +211,11 @@ TABLES: Final = {
             "questions",
             f"why POD, {_LONGER_LOG}: at 70 ms",
         ),
+        PageRow(
+            "`mcs why` with a mistyped name, CPU time",
+            "questions",
+            f"why no-such-pod, {_LONGER_LOG}: CPU",
+        ),
         PageRow("`mcs log POD`, CPU time", "questions", f"log POD, {_LONGER_LOG}: CPU"),
     ),
     "ui": (

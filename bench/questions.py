@@ -3,9 +3,9 @@
     python -m bench.questions [--short] [--events N] [--rounds N]
 
 Two logs of `bench.recorded` describe fleets of the same size, and one is ten times as long as the
-other. Each is copied to a real NATS server, with a snapshot at its end. The commands run as
-processes, and ask about the pod that was placed last. The baselines are `mcs status`, and the same
-command on the short log.
+other. Each is copied to a real NATS server, with a name index and a snapshot at its end. The
+commands run as processes, and ask about the pod that was placed last, or about a name that no pod
+has. The baselines are `mcs status`, and the same command on the short log.
 """
 
 from __future__ import annotations
@@ -27,15 +27,18 @@ from bench.recorded import load_recording
 from bench.report import Report, median, parse_arguments, print_progress
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import create_or_validate_streams
+from mcs.adapters.process.clock import SystemClock
 from mcs.ports import Stream
+from mcs.scheduler.name_indexer import update_name_index
 from mcs.testing.nats_server import embedded_server
 from tools.servers.partitionable_link import PartitionableLink
 
 _ROUND_TRIP_S: Final = 0.07
 _STATUS: Final = "status"
 _WHY: Final = "why POD"
+_WHY_MISTYPED: Final = "why no-such-pod"
 # A shorter tail would consist of other kinds of events in each log, which need different lookups.
-_COMMANDS: Final = (_WHY, "log POD", "history POD", "log --tail 1000")
+_COMMANDS: Final = (_WHY, _WHY_MISTYPED, "log POD", "history POD", "log --tail 1000")
 
 
 class StoredLog(NamedTuple):
@@ -66,6 +69,7 @@ async def serve_log(events: int) -> AsyncGenerator[StoredLog, None]:
         print_progress(f"copying {recording.events:,} events to nats-server")
         await copy_recording(log, recording)
         await store_snapshot(log)
+        await update_name_index(log, log.snapshots.name_index, SystemClock())
         await log.close()
         port = urlsplit(server.url).port
         assert port is not None
@@ -83,7 +87,10 @@ async def run_command(log: StoredLog, command: str, round_trip_s: float = 0.0) -
         result = await asyncio.to_thread(
             subprocess.run, arguments, env=environment, capture_output=True, text=True
         )
-        assert not result.returncode, f"mcs {command} failed: {result.stderr}"
+        if command == _WHY_MISTYPED:
+            assert "there is no elected pod" in result.stderr, result.stderr
+        else:
+            assert not result.returncode, f"mcs {command} failed: {result.stderr}"
         assert "POD" not in command or log.pod in result.stdout, f"mcs {command} found no pod"
         return CommandCost(
             _read_child_cpu_s() - cpu_s, time.monotonic() - began, link.received_bytes / 1e6
