@@ -289,9 +289,11 @@ async def test_helm_upgrade_keeps_ca_bundles_and_uninstall_keeps_only_the_claim_
         await plane.add_nodes(1)
         before = await list_all_objects(plane)
 
-        def release(*arguments):
+        async def release(*arguments):
             where = (f"--kubeconfig={plane.kubeconfig}", "--namespace=mcs-system")
-            return asyncio.to_thread(helm, *arguments, *where, "--wait", "--timeout=60s")
+            await asyncio.to_thread(helm, *arguments, *where, "--wait", "--timeout=60s")
+            if arguments[0] == "install":
+                await list_custom_resources(plane)
 
         agent = ("mcs", str(CHART), "--set=agent.cluster=c1")
         await release("install", *agent, "--create-namespace", "--set=scheduler.enabled=true")
@@ -301,9 +303,11 @@ async def test_helm_upgrade_keeps_ca_bundles_and_uninstall_keeps_only_the_claim_
         trusted = [each["clientConfig"].get("caBundle") for each in await webhooks(plane)]
         await release("uninstall", "mcs")
         # The upgrade deleted the CRDs of a target, but Helm does not wait until they are gone.
+        # After a timeout, the conditions in the output show what has delayed the deletion.
+        columns = "NAME:.metadata.name,CONDITIONS:.status.conditions"
         await eventually(
-            lambda: plane.kubectl("get", "customresourcedefinitions", "--output=name"),
-            accept=lambda names: "admiralty.io" not in names,
+            lambda: plane.kubectl("get", "crds", f"--output=custom-columns={columns}"),
+            accept=lambda table: "admiralty.io" not in table,
         )
         # A new release must adopt the policy that the first one has left behind.
         await release("install", *agent)
@@ -323,6 +327,16 @@ async def test_helm_upgrade_keeps_ca_bundles_and_uninstall_keeps_only_the_claim_
             for kind in ("validatingadmissionpolicy", "validatingadmissionpolicybinding")
         }
         assert await list_all_objects(plane) == before | kept
+
+
+async def list_custom_resources(plane):
+    """List the objects of every CRD once, as the controllers of an older installation have done.
+
+    The API server initializes the storage of a CRD at its first use. If that use is the CRD's
+    deletion, the cleanup can fail, and the CRD then stays Terminating for five minutes.
+    """
+    for each in await plane.api.items("/apis/apiextensions.k8s.io/v1/customresourcedefinitions"):
+        await plane.kubectl("get", each["metadata"]["name"], "--all-namespaces")
 
 
 async def run_cert_controller(plane):
