@@ -86,6 +86,16 @@ async def create_consumer(
     Raises:
         LogError: The consumer could not be created.
     """
+    response = await request_consumer(connection, stream, name, start=start, subject=subject)
+    if response.error is not None:
+        raise to_read_error(response.error, stream)
+    return response.cluster.leader
+
+
+async def request_consumer(
+    connection: NatsConnection, stream: Stream, name: str, *, start: int | None, subject: str
+) -> ConsumerResponse:
+    """Send the request of `create_consumer`, and return the response even if it is an error."""
     config: dict[str, object] = {
         "name": name,
         "ack_policy": "none",
@@ -102,10 +112,7 @@ async def create_consumer(
         config["filter_subject"] = subject
         endpoint = f"{endpoint}.{subject}"
     request = {"stream_name": stream, "config": config, "action": "create"}
-    response = await call_jetstream_api(connection, endpoint, ConsumerResponse, request)
-    if response.error is not None:
-        raise to_read_error(response.error, stream)
-    return response.cluster.leader
+    return await call_jetstream_api(connection, endpoint, ConsumerResponse, request)
 
 
 async def delete_consumer(connection: NatsConnection, stream: Stream, name: str) -> None:

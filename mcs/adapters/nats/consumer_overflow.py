@@ -1,7 +1,7 @@
-"""Makes room for the consumers of mcs after another reader has used up a stream's consumers.
+"""Deletes excess JetStream consumers when a stream has reached its maximum number of consumers.
 
-NATS has one limit for the consumers of all members. Without this module, a client that creates a
-new durable consumer at each start would keep every agent from starting until a week has passed.
+All NATS clients share that maximum, and an agent needs new consumers in order to start. A client
+that creates a durable consumer at each start could otherwise block all agents for a week.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections import defaultdict
 from typing import Final
 
 from mcs.adapters.nats.connection import NatsConnection
-from mcs.adapters.nats.consumer_api import IDLE_LIMIT_NS, generate_consumer_name
+from mcs.adapters.nats.consumer_api import IDLE_LIMIT_NS, generate_consumer_name, request_consumer
 from mcs.adapters.nats.consumer_listing import ConsumerInfo, count_consumers, list_consumers
 from mcs.adapters.nats.jetstream_api import ApiResponse, call_jetstream_api, parse_time_ns
 from mcs.deployment.nats_accounts import CONSUMER_PREFIX
@@ -20,7 +20,8 @@ from mcs.ports import Stream
 ALLOWANCE: Final = 100
 """The number of consumers that each owner may always keep.
 
-All names without an owner share one allowance.
+A consumer's owner is the part of its name before the colon. All consumers whose names have no colon
+share one allowance.
 """
 _LIMIT_REACHED: Final = 10026
 
@@ -58,7 +59,7 @@ async def make_room_for_consumers(connection: NatsConnection, stream: Stream) ->
 
 
 def _belongs_to_mcs(consumer: ConsumerInfo) -> bool:
-    """Return whether a consumer is like those of mcs, which NATS deletes soon after their use."""
+    """Return whether a consumer has the name prefix and the short idle limit that mcs uses."""
     is_short_lived = 0 < consumer.idle_limit_ns <= IDLE_LIMIT_NS
     return is_short_lived and consumer.name.startswith(CONSUMER_PREFIX)
 
@@ -76,21 +77,13 @@ async def _can_create_consumer(connection: NatsConnection, stream: Stream) -> bo
     NATS does not report the limit that applies by default, so this function creates a consumer.
     """
     name = generate_consumer_name()
-    config = {
-        "name": name,
-        "deliver_policy": "new",
-        "mem_storage": True,
-        "num_replicas": 1,
-        "inactive_threshold": IDLE_LIMIT_NS,
-    }
-    request = {"stream_name": stream, "config": config}
-    endpoint = f"CONSUMER.CREATE.{stream}.{name}"
-    response = await call_jetstream_api(connection, endpoint, ApiResponse, request)
+    response = await request_consumer(connection, stream, name, start=None, subject="")
     if response.error is None:
         await _delete_consumer(connection, stream, name)
     return response.error is None or response.error.err_code != _LIMIT_REACHED
 
 
 async def _delete_consumer(connection: NatsConnection, stream: Stream, name: str) -> None:
-    # An error response is ignored, because another scheduler may have deleted the consumer.
+    # Unlike `delete_consumer`, wait for the response, so that hundreds of deletions do not arrive
+    # at once. An error response is ignored, because another scheduler may have been faster.
     await call_jetstream_api(connection, f"CONSUMER.DELETE.{stream}.{name}", ApiResponse)
