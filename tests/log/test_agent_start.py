@@ -71,6 +71,17 @@ async def test_a_short_log_is_read_from_its_beginning_without_a_search():
     assert log.traffic.messages == 0
 
 
+async def test_with_schema_20_an_agent_starts_at_the_daily_compaction():
+    broker = await build_old_log(schema=20)
+
+    start = await find_agent_start(broker.connect())
+
+    first = broker.streams[Stream.DECISIONS].get(start.federation.decisions + 1)
+    assert b"compaction.started" in first.data
+    assert [cluster.name for cluster in start.clusters] == ["c1", "c2"]
+    assert start.pods == start.federation
+
+
 @pytest.mark.parametrize("schema", [10, 20])
 @pytest.mark.parametrize("create", [PlacementLedger.for_source, PlacementLedger.for_target])
 async def test_with_a_held_schema_an_older_log_costs_no_more(schema, create):

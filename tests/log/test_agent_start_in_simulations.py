@@ -91,4 +91,5 @@ def test_agents_know_the_same_with_and_without_summaries(count, schema, monkeypa
         for until_ns in times_ns[step::step]:
             earlier = [each for each in messages if each.time_ns <= until_ns]
             start = run_virtually(compare_views(earlier, clusters))
+        assert start.federation.decisions > 0
         assert start.pods.decisions > 0
