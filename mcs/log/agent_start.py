@@ -136,12 +136,12 @@ class _SummaryParser:
         summary = get_summary(event)
         if summary is None or isinstance(event, SchedulerHeartbeat):
             return summary
-        # A completed compaction is the best summary only in a schema that has no others.
+        # Before schema 21, the log has no summaries, so agents start at a completed compaction.
         features = get_features(summary.schema)
         if features.start_summaries or sequence not in self._completed_compactions:
             return None
-        # Such a compaction restates no deferrals. A scheduler that supports ungated pods defers all
-        # waiting pods again instead.
+        # That compaction does not restate why pods wait. Since schema 7, the scheduler writes those
+        # reasons again after the compaction, so agents can skip the earlier events about pods.
         compaction = sequence if features.ungated_pods else 0
         return msgspec.structs.replace(summary, compaction=compaction)
 

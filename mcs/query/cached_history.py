@@ -232,7 +232,8 @@ class CachedHistory:
                 reader.log, reader.snapshots, key.name, use, upto=position.observations
             ):
                 return False
-        # If all reports of a pod were trimmed, later decisions can still name the pod.
+        # The index lacks a pod whose source reported it only before the last trim. The oldest
+        # snapshot still contains such a pod.
         names = PodNameIndex()
         names.record_state(await reader.load_initial_state())
         return not any(PodKey(each.namespace, each.name) in keys for each in names.proxies.values())

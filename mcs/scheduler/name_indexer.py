@@ -33,8 +33,8 @@ _logger = logging.getLogger(__name__)
 
 _UPDATE_EVERY_S: Final = 300.0
 _CHECK_EVERY_S: Final = 5.0
-# These limits apply to the messages of the proxy subject. They bound what a search reads for one
-# match, and how long the indexer computes without a pause.
+# A segment ends after this many messages or bytes of pod reports. A search reads each matching
+# segment completely, and the indexer pauses only between segments.
 _SEGMENT_MESSAGES: Final = 1000
 _SEGMENT_BYTES: Final = 512 * 1024
 # The pause after each segment leaves most of the CPU time to the scheduler's cycles.
@@ -80,8 +80,8 @@ async def update_name_index(log: EventLog, store: NameIndexStore, clock: Clock) 
         Unavailable: The log or the store did not respond.
     """
     info = await log.info(Stream.OBSERVATIONS)
-    # Take the fingerprint before anything else is read. If the log is replaced during the update,
-    # the fingerprint then makes readers reject the result.
+    # Identify the last message before reading the others. If NATS is restored from a backup during
+    # the update, that message no longer matches, and searches ignore the new index.
     last = await read_fingerprint(log, info.last)
     if last is None:
         return

@@ -330,10 +330,10 @@ async def test_helm_upgrade_keeps_ca_bundles_and_uninstall_keeps_only_the_claim_
 
 
 async def list_custom_resources(plane):
-    """List the objects of every CRD once, as the controllers of an older installation have done.
+    """List the objects of every CRD, so that the API server initializes the CRD's storage.
 
-    The API server initializes the storage of a CRD at its first use. If that use is the CRD's
-    deletion, the cleanup can fail, and the CRD then stays Terminating for five minutes.
+    If a CRD is deleted before its storage is initialized, it can stay Terminating for five minutes.
+    In a real cluster, controllers list the objects soon after the installation.
     """
     for each in await plane.api.items("/apis/apiextensions.k8s.io/v1/customresourcedefinitions"):
         await plane.kubectl("get", each["metadata"]["name"], "--all-namespaces")

@@ -1,4 +1,4 @@
-"""The scheduler's background task that keeps other readers from using up the consumers of NATS."""
+"""The scheduler's background task that cleans up the JetStream consumers of other clients."""
 
 from __future__ import annotations
 

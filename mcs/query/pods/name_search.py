@@ -194,8 +194,8 @@ class PodSearch:
         await self.scan.fill_budget(is_found)
         self.scan.skip(locations.list_ranges_without(ANY_USE))
         limit = self.scan.count + _BUDGETS_FOR_ANY_USE * self.log.budget_messages
-        # Do not stop at the first match, because the next segments may have earlier pods with the
-        # name, or the reports of another cluster that uses the same UID.
+        # Continue after the first match, because older segments may contain an earlier pod with the
+        # same name. Two clusters may also have reported the same UID.
         await self.scan.read_to(self.log.beginning, lambda: self.scan.count >= limit)
         self.scan.skip(locations.list_ranges_without(self._uses))
 
